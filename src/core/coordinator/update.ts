@@ -14,7 +14,7 @@ import { BODY_BYTES, type ChangeId, type Op, type OpRefusal } from "../crdt/oper
 import type { AnyLattice } from "../crdt/registry.js";
 import type { NodeId } from "../ports.js";
 import { ResponseAges } from "../replica/entry-age.js";
-import { bytesOfKeyChange, writeOp } from "../rpc/codec-fields.js";
+import { writeOp } from "../rpc/codec-fields.js";
 import {
   isOverload,
   type KeyChange,
@@ -63,6 +63,8 @@ export class UpdatePath {
   /** Replicas that were asked, and may have made the change. */
   private readonly undecided = new Set<NodeId>();
   private isUpdated = false;
+  /** What a quorum had before the change, if it was read. */
+  private found: MergedState | undefined;
   private readonly candidates: NodeId[];
   /** Why each replica did not make the change. */
   private readonly reasons = new Map<NodeId, Reason>();
@@ -81,6 +83,21 @@ export class UpdatePath {
   /** Whether a replica may have made the change. */
   get mayHaveUpdated(): boolean {
     return this.undecided.size > 0;
+  }
+
+  /**
+   * The indexes of the changes of a shared write whose ids the record has no room for, by the state that was read. To find
+   * them by writing ever smaller groups would read that large record once more for each change.
+   */
+  changesWithoutRoom(): number[] {
+    const { deps, request, found } = this;
+    const { bucket, context, further } = request;
+    if (further === undefined || found === undefined) return [];
+    const lattice = deps.latticeOf(bucket);
+    const stamp = deps.hybridClock.last;
+    return [request, ...further].flatMap(({ op, id }, index) =>
+      lattice.refusal(found.state, { op, id, context, stamp }, deps.limits)?.kind === "too-many-ids" ? [index] : [],
+    );
   }
 
   /** The operations of all changes that share this write. */
@@ -145,6 +162,7 @@ export class UpdatePath {
    */
   private askWith(lattice: AnyLattice, change: KeyChange, found: MergedState): void {
     if (lattice.blind) return this.host.onRead(found);
+    this.found = found;
     const { state, createdAtUs } = found;
     let remaining = state;
     if (lattice.removeObserved !== undefined && !isEmptyContext(change.context)) {
@@ -179,12 +197,11 @@ export class UpdatePath {
   private askOne(replica: NodeId, change: KeyChange): void {
     // The replica has gone down while the key was read. Asking it in vain would leave the outcome unknown.
     if (!this.deps.isAlive(replica) && !this.deps.isDraining?.(replica)) return this.askNext(change);
-    const { further, followers } = this.request;
+    const { further } = this.request;
     this.undecided.add(replica);
     this.calls.ask(replica, "first", { kind: "update", changes: [change], further }, (reply) =>
       this.onReply(replica, change, reply),
     );
-    if (replica === this.deps.self || bytesOfKeyChange(change) <= IN_ORDER_BYTES_MAX) followers?.onAsked();
     if (this.isRepeatable) this.calls.after(this.deps.limits.updateRetryAfterMs, () => this.onSilence(replica, change));
     if (change.op.kind === "edit-redis") this.watch(replica);
   }
@@ -273,8 +290,6 @@ export class UpdatePath {
   }
 }
 
-/** A larger message to a peer may take the bulk lane, where later ones pass it (core/rpc/lanes.ts). */
-const IN_ORDER_BYTES_MAX = 60 * 1024;
 const WITHOUT_MAJORITY: readonly Level[] = ["ANY", "ONE", "LOCAL_ONE", 1];
 /** A read that a change can do without gets this share of its time. */
 const OPTIONAL_READ_SHARE = 0.25;

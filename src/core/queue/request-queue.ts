@@ -21,6 +21,7 @@
 
 import type { Level } from "../config/limits.js";
 import { type BeginPiece, SLICE_WEIGHT, type Slicing } from "../coordinator/slicing.js";
+import type { WaitingClient } from "../coordinator/waiting-client.js";
 import { LATELY_MS } from "../jobs/client-activity.js";
 import type { Cancel, Clock, Meter } from "../ports.js";
 import type { BackgroundRequest } from "./background-queue.js";
@@ -49,26 +50,13 @@ const LONG_WAIT_MS = 100;
 const CONTENDED_FOR_MS = 1000;
 
 /** What the queue knows of the client of a request, and tells it. */
-export interface Requester {
+export interface Requester extends WaitingClient {
   /** Set if the client has said that this request may wait. */
   readonly background?: BackgroundRequest | undefined;
-  readonly hasLeft?: boolean;
   /** How much of its timeout the request has used at its client, waiting for a connection. */
   readonly ageMs?: number;
-  /**
-   * Overrides the weight. `small` is for a batch in which a protocol has gathered small requests of many clients. `large`
-   * is for a request that is one item of a client's batch.
-   */
-  readonly size?: "small" | "large" | undefined;
   /** A pipeline has one coordinator, while a client spreads its batches over all. So it gets larger slices. */
   readonly isPipeline?: boolean;
-  /**
-   * Called when the request joins the queue. From then on its duration says nothing about the node's load. Returns false
-   * if there is no memory for the request to wait in.
-   */
-  joinQueue?(): boolean;
-  /** Called with the time that the request has waited, when it begins or is refused. */
-  onWaited(waitedMs: number): void;
 }
 
 /** The work of a request. Both numbers may change while the request waits, because others like it have ended. */

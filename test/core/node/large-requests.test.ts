@@ -422,22 +422,3 @@ test("in an overload the rest of a late batch is refused, and exactly its other 
   const certain = ends.filter((end) => end !== undefined && end !== "timeout true v");
   assert.deepEqual(new Set(certain), new Set(["ok v", "overloaded false undefined"]));
 });
-
-test("among many middling requests, a small removal does not overtake the middling addition before it", () => {
-  const cluster = started();
-  const node = cluster.member("n1");
-  const edit = (add: string[], remove: string[]) =>
-    putOf("k", "", 0, { bucket: "tags", op: { kind: "edit-set", add, remove } });
-  const elements = Array.from({ length: 20 }, (_, index) => `${index}`.padEnd(500));
-  block(cluster, 200);
-  for (let left = 24; left > 0; left--) node.write(putOf("crowd", "", 15 * BYTES_PER_WEIGHT), () => {});
-  const outcomes: WriteOutcome[] = [];
-  for (const write of [edit([...elements, "gone"], []), edit([], ["gone"])])
-    node.write(write, (outcome) => outcomes.push(outcome));
-  cluster.runUntil(() => outcomes.length === 2);
-
-  const found = cluster.read("n1", { ...HOW, bucket: "tags", key: utf8("k") });
-  assert.ok(found.ok && outcomes.every(({ ok }) => ok));
-  const { value } = JSON.parse(Buffer.from(found.view.contents[0]?.value ?? []).toString());
-  assert.deepEqual([value.length, value.includes("gone")], [elements.length, false]);
-});

@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { mock, test } from "node:test";
+import type { Requester } from "../../../src/core/queue/request-queue.js";
+import { afterNextPoll } from "../../../src/server/edge/admission.js";
 import { FailureLog } from "../../../src/server/edge/failure-log.js";
 import { eventually } from "../../eventually.js";
 import { bodyOf, startEdge, type TestEdge } from "./harness.js";
@@ -49,6 +51,34 @@ test("a client that has ended its side of the connection gets its answer", async
   assert.match(await edge.raw(put, true), /^HTTP\/1.1 204 /);
   const get = `GET ${ADA} HTTP/1.1\r\nHost: localhost\r\n\r\n`;
   assert.match(await edge.raw(get, true), /^HTTP\/1.1 200 .*hi$/s);
+  await edge.stop();
+});
+
+test("a waiting request has lost its client if that ends its side later, but not if it does so at once", async (context) => {
+  const edge = await startEdge();
+  const waiting: { requester: Requester; begin: () => void }[] = [];
+  const write = edge.store.write.bind(edge.store);
+  context.mock.method(edge.store, "write", (...[request, done, requester]: Required<Parameters<typeof write>>) => {
+    const { timers } = context.mock;
+    timers.enable({ apis: ["setTimeout"] });
+    requester.joinQueue?.();
+    timers.tick(1000);
+    timers.reset();
+    waiting.push({ requester, begin: () => write(request, done) });
+  });
+  const put = `PUT ${ADA} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2\r\n\r\nhi`;
+  const response = edge.raw(put, true);
+  await eventually(() => waiting.length === 1);
+  const leaving = connect(edge.server.port, "127.0.0.1");
+  leaving.write(put);
+  await eventually(() => waiting.length === 2);
+  await new Promise<void>(afterNextPoll);
+  leaving.resume().end();
+  await eventually(() => waiting[1]?.requester.hasLeft === true);
+
+  assert.equal(waiting[0]?.requester.hasLeft, false);
+  for (const { begin } of waiting) begin();
+  assert.match(await response, /^HTTP\/1.1 204 /);
   await edge.stop();
 });
 

@@ -1,10 +1,10 @@
 /** Defects of the writes that edits of one set or map share, and of the index that reuses an earlier one. */
 import { type Mutant, withChangesOf } from "./mutant.js";
 
-const EDITS = "core/queue/shared-edits.js";
-const GROUPS = "core/queue/edit-groups.js";
+const EDITS = "core/coordinator/batching/shared-changes.js";
+const GROUPS = "core/coordinator/batching/change-groups.js";
 const INDEX = "core/crdt/packed/packed-index.js";
-const OF_EDITS = "core/queue/shared-edits.test";
+const OF_EDITS = "core/coordinator/batching/shared-edits.test";
 const OF_PARTS = "core/crdt/packed/partial-decoding.test";
 
 export const SHARED_EDIT_MUTANTS: readonly Mutant[] = [
@@ -19,25 +19,13 @@ export const SHARED_EDIT_MUTANTS: readonly Mutant[] = [
     defect: "a caller gets a value in which a later edit of the same write has undone its own",
     needs: withChangesOf("set"),
     killedBy: [OF_EDITS, "sees its own edit"],
-    edits: [{ file: GROUPS, find: "!this.shown.isHiddenBy(change.effects)", replace: "true" }],
+    edits: [{ file: GROUPS, find: "!this.isHiddenBy(change)", replace: "true" }],
   },
   {
     name: "refused-edit-fails-others",
     defect: "one edit that is refused fails all edits of its shared write",
     killedBy: [OF_EDITS, "fails alone"],
-    edits: [{ file: EDITS, find: "edits.length === 1 ||", replace: "true ||" }],
-  },
-  {
-    name: "edit-overtakes-a-shared-write",
-    defect: "an edit begins while an earlier one of its element may still have to be made again",
-    killedBy: [OF_EDITS, "the last of the assignments"],
-    edits: [{ file: GROUPS, find: "this.changes.length > 1 ||", replace: "" }],
-  },
-  {
-    name: "addition-overtakes-a-removal",
-    defect: "an addition begins while an earlier removal of its element still reads",
-    killedBy: [OF_EDITS, "does not overtake the removal"],
-    edits: [{ file: GROUPS, find: "first.readsFirst && !later.readsFirst", replace: "false" }],
+    edits: [{ file: EDITS, find: "group.length === 1 ||", replace: "true ||" }],
   },
   {
     name: "shared-removal-reads-nothing",

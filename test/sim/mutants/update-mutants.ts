@@ -12,7 +12,7 @@ const EDITS = "core/crdt/map.js";
 const WITH_IDS = "core/crdt/idempotency/idempotency.js";
 const SURPLUS = "core/repair/idempotency/surplus-ids.js";
 const APPLIER = "core/replica/apply-update.js";
-const INCREMENTS = "core/coordinator/batching/coalesced-increments.js";
+const INCREMENTS = "core/coordinator/batching/shared-changes.js";
 const REPLICA = "core/replica/replica.js";
 const COORDINATOR = "core/coordinator/update.js";
 
@@ -249,7 +249,7 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     defect: "one reused id fails all increments of a shared write",
     needs: withChangesOf("counter"),
     killedBy: ["core/coordinator/batching/shared-increments.test", "fails alone"],
-    edits: [{ file: INCREMENTS, find: '"id-reused", ', replace: "" }],
+    edits: [{ file: INCREMENTS, find: '"id-reused",', replace: "" }],
   },
   {
     name: "surplus-forgotten-alone",

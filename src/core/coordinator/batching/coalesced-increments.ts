@@ -15,22 +15,21 @@
  * - Increments with an id or a context are never summed (`amountToSum`).
  * - The memory for waiting increments is bounded (`incrementBytesMax`). When it is full, increments are refused.
  *
- * Increments with ids share a write too, in any bucket, because each write reads, stores and sends all ids of its counter.
- * They stay separate changes (`WriteRequest.further`). They wait only while another one of their counter is being written.
+ * Increments with ids share writes without being summed, in any bucket (shared-changes.ts).
  */
 
 import { bytesToMapKey } from "../../../util/bytes.js";
 import { ExactSum } from "../../../util/exact-sum.js";
 import { timeLeftMs } from "../../../util/request-time.js";
-import { isEmptyContext } from "../../crdt/causal-context.js";
 import type { Cancel } from "../../ports.js";
 import { type CoordinatorDeps, isAgreed } from "../deps.js";
 import { hereOf, locate } from "../locate.js";
 import { planFor } from "../quorum.js";
 import type { WriteOutcome, WriteRequest } from "../requests.js";
-import { type FailureKind, failureBeforeSending } from "../requests.js";
+import { failureBeforeSending } from "../requests.js";
 import { write } from "../write.js";
 import { amountToSum, withSharedMessages } from "./batch.js";
+import { isSharable, SharedChanges } from "./shared-changes.js";
 
 type OnWritten = (outcome: WriteOutcome) => void;
 
@@ -50,7 +49,6 @@ interface Increment {
 /** Increments of one key at one level. */
 interface Sum {
   readonly name: string;
-  /** Increments with ids add nothing to it. */
   readonly amount: ExactSum;
   /** When the sum is written at the latest, even if other sums of the counter are still being written. */
   goesByMs: number;
@@ -70,12 +68,6 @@ const INCREMENT_BYTES = 256;
 const WAIT_SHARE = 0.5;
 /** The number of windows that an increment may wait, if that is less. */
 const WAIT_WINDOWS_MAX = 20;
-/** The window of increments with ids. */
-const IDS_WINDOW_MS = 10;
-/** The most increments with ids in one write. A replica makes them all in one turn. */
-const IDS_MAX = 64;
-/** The refusals that a single increment of a shared write can cause. */
-const CAUSED_BY_ONE: readonly FailureKind[] = ["out-of-range", "id-reused", "too-many-ids"];
 
 export class CoalescedIncrements {
   /** Open windows by their length: a cluster file has only a few different ones. */
@@ -84,12 +76,32 @@ export class CoalescedIncrements {
   private readonly underWay = new Map<string, number>();
   private usedBytes = 0;
   private isStopped = false;
+  private readonly withIds: SharedChanges;
+  private knownTurnDeps: CoordinatorDeps | undefined;
 
-  constructor(private readonly host: IncrementsHost) {}
+  constructor(private readonly host: IncrementsHost) {
+    const { deps } = host;
+    this.withIds = new SharedChanges({
+      deps,
+      clock: { nowMs: () => deps.clock.nowMs(), after: (delayMs, fn) => this.turnDeps.clock.after(delayMs, fn) },
+      write: (request, done) => write(this.turnDeps, request, done),
+    });
+  }
+
+  /** The writes that begin in one turn share their messages and timers, as the items of a batch do. */
+  private get turnDeps(): CoordinatorDeps {
+    if (this.knownTurnDeps !== undefined) return this.knownTurnDeps;
+    const { deps } = this.host;
+    this.knownTurnDeps = withSharedMessages(deps, () => {});
+    deps.later(() => {
+      this.knownTurnDeps = undefined;
+    });
+    return this.knownTurnDeps;
+  }
 
   /**
    * Takes an increment that can share a write, and calls `done` exactly once. Returns false for every other write. An
-   * increment that need not wait is written with its caller's `parts`.
+   * increment that need not wait is written with its caller's `deps`.
    */
   take(request: WriteRequest, done: OnWritten, deps: CoordinatorDeps): boolean {
     if (request.id !== undefined) return this.takeWithId(request, done, deps);
@@ -107,9 +119,10 @@ export class CoalescedIncrements {
     return this.usedBytes;
   }
 
-  /** Fails all waiting increments, which were not sent yet, and takes no more. */
+  /** Fails all increments that wait for their window, and takes no more. */
   stop(): void {
     this.isStopped = true;
+    this.withIds.beginAll();
     for (const { cancel, sums } of this.windows.values()) {
       cancel();
       for (const { increments } of sums.values()) this.finish(increments, unsent(STOPPING));
@@ -118,11 +131,12 @@ export class CoalescedIncrements {
   }
 
   private takeWithId(request: WriteRequest, done: OnWritten, deps: CoordinatorDeps): boolean {
-    if (request.op.kind !== "add" || !isEmptyContext(request.context) || isAgreed(deps, request.bucket)) return false;
-    const name = sumNameOf(request);
-    const isBusy = this.underWay.has(name) || this.windows.get(IDS_WINDOW_MS)?.sums.has(name) === true;
-    if (isBusy && this.refusal(request) === undefined) this.join(IDS_WINDOW_MS, request, 0, done);
-    else this.writeAs(name, deps, request, done);
+    if (request.op.kind !== "add" || !isSharable(request) || isAgreed(deps, request.bucket) || this.isStopped)
+      return false;
+    // The stage of sessions lies before this one, so increments of different sessions may share a write.
+    const plain = request.seen === undefined ? request : { ...request, seen: undefined };
+    const offered = { request: plain, stored: request, requester: undefined, done };
+    this.withIds.add(offered, (first, onWritten) => write(deps, first, onWritten));
     return true;
   }
 
@@ -145,15 +159,15 @@ export class CoalescedIncrements {
     this.usedBytes += bytesOf(request);
   }
 
-  /** The sum that this increment joins. If it could not be added exactly, or the write is full, a new one begins. */
+  /** The sum that this increment joins. If it could not be added exactly, a new one begins. */
   private sumIn(sums: Window["sums"], request: WriteRequest, by: number): Sum {
     const name = sumNameOf(request);
     const known = sums.get(name);
-    if (known?.amount.fits(by) && (request.id === undefined || known.increments.length < IDS_MAX)) {
+    if (known?.amount.fits(by)) {
       this.host.deps.meter.count("murmur_increments_coalesced_total");
       return known;
     }
-    if (known !== undefined) this.writeSum(this.host.deps, known);
+    if (known !== undefined) this.writeSum(known);
     const sum = { name, amount: new ExactSum(), goesByMs: Number.POSITIVE_INFINITY, increments: [] };
     sums.set(name, sum);
     return sum;
@@ -182,40 +196,32 @@ export class CoalescedIncrements {
     this.writeSlice(ready, 0);
   }
 
-  private mayGo({ name, goesByMs, increments }: Sum, nowMs: number): boolean {
-    const pendingMax = increments[0]?.request.id === undefined ? this.host.deps.limits.sumsPendingMax : 1;
-    return goesByMs <= nowMs || (this.underWay.get(name) ?? 0) < pendingMax;
+  private mayGo({ name, goesByMs }: Sum, nowMs: number): boolean {
+    return goesByMs <= nowMs || (this.underWay.get(name) ?? 0) < this.host.deps.limits.sumsPendingMax;
   }
 
-  /** Begins many sums over several turns, as a batch does with its items. The sums of one turn share their messages. */
+  /** Begins many sums over several turns, as a batch does with its items. */
   private writeSlice(sums: readonly Sum[], first: number): void {
     const { deps } = this.host;
     const end = Math.min(first + deps.limits.batchTurnItemsMax, sums.length);
-    const shared = withSharedMessages(deps, () => {});
-    for (const sum of sums.slice(first, end)) this.writeSum(shared, sum);
+    for (const sum of sums.slice(first, end)) this.writeSum(sum);
     if (end < sums.length) deps.clock.after(0, () => this.writeSlice(sums, end));
   }
 
-  private writeSum(deps: CoordinatorDeps, sum: Sum): void {
-    const { name, increments } = sum;
+  private writeSum({ name, amount, increments }: Sum): void {
+    const deps = this.turnDeps;
     const nowMs = deps.clock.nowMs();
     const untilMs = increments.reduce((latestMs, each) => Math.max(latestMs, each.untilMs), 0);
     const timeoutMs = timeLeftMs(untilMs, nowMs);
     const cancel = this.watch(increments, untilMs, nowMs);
-    this.writeAs(name, deps, { ...requestOf(sum), timeoutMs }, (outcome) => {
-      cancel();
-      const isRefused = !outcome.ok && CAUSED_BY_ONE.includes(outcome.failure.kind) && increments.length > 1;
-      if (isRefused) this.writeEach(increments, outcome.failure.mayHaveApplied);
-      else this.finish(increments, () => outcome);
-    });
-  }
-
-  /** Makes a write, which counts as under way until it has its outcome. */
-  private writeAs(name: string, deps: CoordinatorDeps, request: WriteRequest, done: OnWritten): void {
+    const [{ request }] = increments as [Increment];
     this.underWay.set(name, (this.underWay.get(name) ?? 0) + 1);
-    write(deps, request, (outcome) => {
+    write(deps, { ...request, op: { kind: "add", by: amount.total }, timeoutMs }, (outcome) => {
       this.onWritten(name);
-      done(outcome);
+      cancel();
+      const isTooLarge = !outcome.ok && outcome.failure.kind === "out-of-range" && increments.length > 1;
+      if (isTooLarge) this.writeEach(increments);
+      else this.finish(increments, () => outcome);
     });
   }
 
@@ -225,21 +231,12 @@ export class CoalescedIncrements {
     else this.underWay.delete(name);
   }
 
-  /**
-   * With `mayHaveApplied`, a silent replica may have made the write that another one has refused. Its ids allow the
-   * repeat.
-   */
-  private writeEach(increments: readonly Increment[], mayHaveApplied: boolean): void {
-    const withDoubt = (outcome: WriteOutcome): WriteOutcome =>
-      outcome.ok || !mayHaveApplied ? outcome : { ok: false, failure: { ...outcome.failure, mayHaveApplied } };
-    const { deps } = this.host;
-    const shared = withSharedMessages(deps, () => {});
+  private writeEach(increments: readonly Increment[]): void {
+    const deps = this.turnDeps;
     for (const increment of increments) {
       if (increment.done === undefined) continue;
       const timeoutMs = timeLeftMs(increment.untilMs, deps.clock.nowMs());
-      write(shared, { ...increment.request, timeoutMs }, (outcome) =>
-        this.finish([increment], () => withDoubt(outcome)),
-      );
+      write(deps, { ...increment.request, timeoutMs }, (outcome) => this.finish([increment], () => outcome));
     }
   }
 
@@ -285,19 +282,11 @@ function unsent({ kind, detail }: { readonly kind: "unavailable" | "overloaded";
   return ({ level }: WriteRequest): WriteOutcome => ({ ok: false, failure: failureBeforeSending(kind, level, detail) });
 }
 
-function requestOf({ amount, increments }: Sum): WriteRequest {
-  const [{ request }] = increments as [Increment];
-  if (request.id === undefined) return { ...request, op: { kind: "add", by: amount.total } };
-  const further = increments.slice(1).map(({ request: { op, id } }) => ({ op, id }));
-  return further.length === 0 ? request : { ...request, further };
-}
-
 function bytesOf({ key }: WriteRequest): number {
   return key.length + INCREMENT_BYTES;
 }
 
-/** The name under which increments are summed. It is unique, because names of buckets and levels have no slash or bracket. */
-function sumNameOf({ bucket, key, sort, level, id }: WriteRequest): string {
-  if (id !== undefined) return JSON.stringify([bucket, level, bytesToMapKey(key), sort && bytesToMapKey(sort)]);
+/** The name under which increments are summed. It is unique, because names of buckets and levels have no slash. */
+function sumNameOf({ bucket, key, level }: WriteRequest): string {
   return `${bucket}/${level}/${bytesToMapKey(key)}`;
 }

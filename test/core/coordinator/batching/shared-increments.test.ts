@@ -82,6 +82,19 @@ test("an increment that is refused fails alone", () => {
   assert.equal(countOf(cluster), 12);
 });
 
+test("a counter without room for ids refuses a whole group at once, but takes the retries in it", () => {
+  const cluster = started({ limits: { keptIdsMax: 10 } });
+  cluster.crash("n3");
+  cluster.run(10_000);
+  assert.deepEqual(failuresOf(cluster, ["n1"], increments(15, "old")), []);
+  assert.deepEqual(failuresOf(cluster, ["n1"], increments(15, "last")), Array(10).fill("too-many-ids"));
+
+  const updatesBefore = updatesOf(cluster);
+  const withRetries = increments(60, "new").toSpliced(30, 0, ...increments(3, "old"));
+  assert.deepEqual(failuresOf(cluster, ["n1"], withRetries), Array(60).fill("too-many-ids"));
+  assert.deepEqual([updatesOf(cluster) - updatesBefore, countOf(cluster)], [3, 20]);
+});
+
 test("an increment does not share the outcome of one at another level", () => {
   const cluster = started();
   cluster.crash("n3");

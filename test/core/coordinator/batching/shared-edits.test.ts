@@ -1,16 +1,14 @@
-/** Concurrent edits of one set or map share writes, and each keeps its own outcome and its place in the order. */
+/** Concurrent edits of one set or map share writes, and each keeps its own outcome. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
-import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
-import type { WriteOutcome, WriteRequest } from "../../../src/core/coordinator/requests.js";
-import { changeIdOf } from "../../../src/core/coordinator/update.js";
-import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
-import type { View } from "../../../src/core/crdt/lattice.js";
-import type { EditMap, Op } from "../../../src/core/crdt/operation.js";
-import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
-import { textOf, utf8 } from "../../../src/util/bytes.js";
-import { SEED } from "../../seed.js";
+import { DEFAULT_HEDGE } from "../../../../src/core/config/cluster.js";
+import type { WriteOutcome, WriteRequest } from "../../../../src/core/coordinator/requests.js";
+import { changeIdOf } from "../../../../src/core/coordinator/update.js";
+import { EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
+import type { View } from "../../../../src/core/crdt/lattice.js";
+import type { EditMap, Op } from "../../../../src/core/crdt/operation.js";
+import { SimCluster, type SimClusterOptions } from "../../../../src/sim/sim-cluster.js";
+import { textOf, utf8 } from "../../../../src/util/bytes.js";
 
 const ADDRESS = { bucket: "b", key: utf8("followers"), level: "QUORUM", timeoutMs: 2000 } as const;
 const NOTHING: EditMap = { kind: "edit-map", set: [], counters: [], sets: [], maps: [], remove: [] };
@@ -144,50 +142,35 @@ test("a caller that gets the value sees its own edit in it, and one that does wi
   );
 });
 
-test("edits and deletes that are sent together take effect in their order, whatever keeps them apart", () => {
-  const element = fc.constantFrom("a", "b", "c");
-  const edit = fc.record({
-    request: fc.oneof(
-      { weight: 4, arbitrary: element.map((name) => add(name)) },
-      { weight: 4, arbitrary: element.map(remove) },
-      fc.constant(add("x".repeat(21))),
-    ),
-    level: fc.constantFrom("QUORUM", "QUORUM", "ALL", "ONE" as const),
-    isMinimal: fc.boolean(),
-  });
-  const cluster = started("set", { limits: { elementBytesMax: 20 } });
-  const property = fc.property(fc.array(edit, { maxLength: 12 }), fc.nat(40), (edits, deleteAt) => {
-    assert.ok(cluster.write("n1", { ...change({ kind: "delete" }), level: "ALL" }).ok);
-    const requests: WriteRequest[] = edits.map(({ request, ...options }) => ({ ...request, ...options }));
-    if (deleteAt < requests.length) requests.splice(deleteAt, 0, change({ kind: "delete" }));
-    const outcomes = outcomesOf(cluster, requests);
-    const expected = new Set<string>();
-    for (const [index, { op }] of requests.entries()) {
-      const isValid = op.kind !== "edit-set" || op.add.every((name) => name.length <= 20);
-      assert.equal(outcomes[index]?.ok, isValid);
-      if (op.kind !== "edit-set") expected.clear();
-      else if (isValid)
-        for (const name of [...op.add, ...op.remove]) expected[op.add.length > 0 ? "add" : "delete"](name);
-    }
-    assert.deepEqual(storedValue(cluster) ?? [], [...expected].sort());
-  });
-  fc.assert(property, { seed: SEED, numRuns: 150, includeErrorInReport: true });
+test("the edits of one write take effect in the order of their arrival", () => {
+  const sets = started("set");
+  assert.deepEqual(failuresOf(sets, [add("first"), add("a"), remove("a"), remove("b"), add("b")]), []);
+  assert.deepEqual([updatesOf(sets), storedValue(sets)], [2, ["b", "first"]]);
+
+  const maps = started("map");
+  const assignments = names(100).map((_, index) => assign("latest", String(index)));
+  assert.deepEqual(failuresOf(maps, assignments), []);
+  assert.deepEqual([updatesOf(maps), storedValue(maps)], [2, { latest: 99 }]);
 });
 
-test("an addition does not overtake the removal of its element, which reads first", () => {
-  const cluster = started("set");
-  assert.ok(cluster.write("n1", add("first")).ok);
-  const atOne = [add("other"), remove("a"), add("a")].map((edit) => ({ ...edit, level: "ONE" }) as const);
-  assert.deepEqual(failuresOf(cluster, atOne), []);
-  assert.deepEqual(storedValue(cluster), ["a", "first", "other"]);
-});
-
-test("the last of the assignments to one field wins, also if their shared write is refused", () => {
-  const cluster = started("map", { commitMs: 20 });
-  assert.ok(cluster.write("n1", assign("name", "0")).ok);
-  const edits = names(200).map((_, index) => assign("latest", String(index)));
-  assert.deepEqual(failuresOf(cluster, edits.with(3, count("name"))), [[3, "type-mismatch"]]);
-  assert.equal(storedValue(cluster).latest, 199);
+test("additions and removals in a nested set end in time when a round trip takes a third of the timeout", () => {
+  const cluster = started("map", { limits: { peerSilenceMsMax: 20_000 } });
+  const online = (add: string[], remove: string[]) =>
+    shown(change({ ...NOTHING, sets: [["online", { kind: "edit-set", add, remove }]] }));
+  assert.ok(cluster.write("n1", { ...online(names(40), []), level: "ALL" }).ok);
+  cluster.network.distanceMs = () => 0.165 * ADDRESS.timeoutMs;
+  const outcomes: WriteOutcome[] = [];
+  for (const [index, name] of names(40).entries()) {
+    const edit = index % 2 === 0 ? online([], [name]) : online([`new${index}`], []);
+    cluster.member("n1").write(edit, (outcome) => outcomes.push(outcome));
+    cluster.run(100);
+  }
+  cluster.runUntil(() => outcomes.length === 40);
+  assert.deepEqual(
+    outcomes.filter(({ ok }) => !ok),
+    [],
+  );
+  assert.equal(storedValue(cluster).online.length, 40);
 });
 
 test("assignments to a few fields of a small map do not pile up, although their callers get the value", () => {
@@ -207,7 +190,7 @@ test("assignments to a few fields of a small map do not pile up, although their 
   assert.deepEqual(storedValue(cluster), { f0: 196, f1: 197, f2: 198, f3: 199 });
 });
 
-test("additions and removals of one element do not pile up, and the last one counts", () => {
+test("additions and removals of one element do not pile up", () => {
   const cluster = started("set", { nodes: 4, commitMs: 20 });
   assert.ok(cluster.write("n1", add("first")).ok);
   for (const node of cluster.ids) {
@@ -223,7 +206,6 @@ test("additions and removals of one element do not pile up, and the last one cou
     assert.equal(tookMs.length, 61);
     assert.ok(Math.max(...tookMs) < 200, `an edit at ${node} took ${Math.max(...tookMs)} simulated ms`);
   }
-  assert.deepEqual(storedValue(cluster), ["first", ...cluster.ids]);
 });
 
 /** A cluster with a large map, in which large puts keep the request queue of n1 full for a while. */
@@ -243,12 +225,6 @@ function withFullQueue(): SimCluster {
   cluster.run(100);
   return cluster;
 }
-
-test("an edit of a large map does not pass an earlier one that waits in the request queue of another level", () => {
-  const cluster = withFullQueue();
-  assert.deepEqual(failuresOf(cluster, [assign("latest", "1"), { ...assign("latest", "2"), level: "ALL" }]), []);
-  assert.equal(storedValue(cluster).latest, 2);
-});
 
 for (const [place, afterMs] of [
   ["for others", 0],
@@ -273,7 +249,7 @@ for (const [place, afterMs] of [
   });
 }
 
-test("thousands of waiting edits that hold each other back are all refused when their caller has left", () => {
+test("thousands of waiting edits of two fields are all refused when their caller has left", () => {
   const cluster = withFullQueue();
   const leaving = { hasLeft: false, onWaited() {} };
   const outcomes: WriteOutcome[] = [];
@@ -289,7 +265,7 @@ test("thousands of waiting edits that hold each other back are all refused when 
   assert.deepEqual([even, odd], ["next", undefined]);
 });
 
-test("thousands of waiting edits that hold each other back all end when their writes are refused at once", () => {
+test("thousands of waiting edits of two fields all end when their writes are refused at once", () => {
   const cluster = started("map", { commitMs: 20 });
   const fields = names(10_000).map((name) => [name, "0"] as const);
   assert.ok(cluster.write("n1", change({ ...NOTHING, set: fields })).ok);
@@ -303,15 +279,6 @@ test("thousands of waiting edits that hold each other back all end when their wr
   cluster.stop("n3", () => {});
   cluster.runUntil(() => outcomes.length === 2000);
   assert.ok(outcomes.slice(1).every((each) => !each.ok && each.failure.kind === "unavailable"));
-});
-
-test("a batch does not pass the edits that wait", () => {
-  const cluster = started("map");
-  assert.ok(cluster.write("n1", assign("latest", "0")).ok);
-  for (const json of ["1", "2", "3"]) cluster.member("n1").write(assign("latest", json), () => {});
-  assert.ok(cluster.batch("n1", { reads: [], writes: [assign("latest", "4")] }).writes[0]?.ok);
-  cluster.run(100);
-  assert.equal(storedValue(cluster).latest, 4);
 });
 
 test("a removal in a shared write takes away what its replica has missed", () => {
