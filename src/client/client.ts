@@ -198,6 +198,7 @@ export type {
   WritesMode,
 } from "./types/closed-sets.js";
 export type { HasResult, MapEdit, MapFields, SetEdit } from "./types/collection-types.js";
+export type { DeleteAllOptions, DeleteAllProgress, DeletedKeys } from "./types/delete-all-types.js";
 export type { FieldValue, FindOptions, Found, FoundPage, Index, SingleFoundPage } from "./types/index-types.js";
 export type {
   Abort,

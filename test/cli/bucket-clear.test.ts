@@ -47,6 +47,17 @@ test("every type of bucket is emptied, over several pages, and other buckets sta
   assert.equal((await node.db.bucket("other").get("k1")).value, "stays");
 });
 
+test("--prefix deletes the keys that begin with it, asks about those, and must not be empty", async () => {
+  const users = node.db.bucket("users");
+  for (const key of ["t1/a", "t1/b", "t10/a"]) await users.put(key, 1);
+  const empty = await clear("users", ["--yes", "--prefix", ""]);
+  assert.deepEqual([empty.code, /--prefix is empty/.test(empty.stderr)], [2, true]);
+
+  const { code, stderr } = await clear("users", ["--prefix", "t1/"], "y\n");
+  assert.match(stderr, /^Delete the keys with the prefix t1\/ of the bucket users .*\nusers: 2 keys deleted\n$/);
+  assert.deepEqual([code, (await users.keys()).keys], [0, ["t10/a"]]);
+});
+
 test("the keys of all of Redis' databases go, also those that are not text", async (context) => {
   const client = await RawClient.to(node.port);
   context.after(() => client.socket.destroy());

@@ -59,6 +59,7 @@ const BUCKET_CALLS: Record<Exclude<keyof Bucket, "name">, Valid> = {
   keys: ["users", {}],
   eachKey: ["users", {}],
   entries: ["users", {}],
+  deleteAll: ["users", { prefix: "nobody/" }],
   index: ["users", "byName"],
   range: ["rows", "k", {}],
   eachCell: ["rows", "k", {}],

@@ -3,10 +3,10 @@
  */
 import type { BucketConversion, ChangedBucket } from "../../api/reports/bucket-reports.js";
 import { type AskClusterLog, openClusterLog } from "../cluster-log/requests.js";
+import { confirm } from "../confirm.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { ProgressLine, printJson, say } from "../output/terminal.js";
-import { confirm } from "./clear.js";
 
 /** A node responds sooner, even if the conversion has not ended. */
 const TIMEOUT_MS = 180_000;

@@ -3,6 +3,7 @@
  */
 import { type Command, Option } from "commander";
 import { ARCHIVE, AS_OF, declare, type OnExit, PRIORITY, SOURCE, withClusterOptions } from "../options.js";
+import { textOfWord } from "../output/one-line.js";
 
 const HEDGE = ["--hedge <policy>", "when a slow read is sent to another replica, such as p95, 10ms or never"] as const;
 const HEDGE_BUDGET = ["--hedge-budget <percent>", "the maximum of hedged reads, as a percentage of all reads"] as const;
@@ -50,9 +51,10 @@ export function addBucketCommands(program: Command, onExit: OnExit): void {
   addListAndSet(bucket, onExit);
   const clear = declare(bucket, "clear", "delete all keys of a bucket, and keep its settings; asks for confirmation", [
     "murmur bucket clear sessions",
-    "murmur bucket clear sessions --yes",
+    "murmur bucket clear users --prefix acme/ --yes",
   ])
     .argument("<name>")
+    .option("--prefix <text>", "only keys with this prefix, such as those of one tenant", textOfWord)
     .addOption(PRIORITY())
     .option("-y, --yes", "do not ask for confirmation")
     .option(...LEVEL);

@@ -5,10 +5,10 @@ import type { DroppedBucket } from "../../api/reports/layout-reports.js";
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import { checkBucket } from "../arguments.js";
 import { dropQueryFor, openClusterLog } from "../cluster-log/requests.js";
+import { confirm } from "../confirm.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { EXIT, type ExitCode } from "../exit.js";
 import { printJson, say, shown } from "../output/terminal.js";
-import { confirm } from "./clear.js";
 
 export async function dropBucket(
   name: string,

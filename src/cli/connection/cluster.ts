@@ -96,7 +96,7 @@ export class Cluster {
   constructor(
     /** The base URLs of the nodes, which are tried in this order. */
     readonly urls: readonly string[],
-    private readonly timeoutMs: number,
+    readonly timeoutMs: number,
     /** The cluster to which the nodes must belong. If it is undefined, any cluster that responds is accepted. */
     readonly expected?: ExpectedCluster,
     readonly priority: RequestPriority = "normal",

@@ -58,6 +58,6 @@ export class PatientRequests {
 }
 
 /** Waits before the next attempt, the longer the more attempts have failed. */
-export function backOff(failedAttempts: number): Promise<void> {
+function backOff(failedAttempts: number): Promise<void> {
   return sleep(equalJitterMs(failedAttempts, BACKOFF, Math.random()));
 }

@@ -4,7 +4,7 @@
  */
 import type { DiscardedRecords, ShelfReport } from "../../api/reports/shelf-reports.js";
 import { checkBucket } from "../arguments.js";
-import { confirm } from "../bucket/clear.js";
+import { confirm } from "../confirm.js";
 import { askJson, type ClusterOptions } from "../connection/cluster.js";
 import { askEach, eachNode, exitCodeOfAll, reportOf, sayFailures } from "../connection/each-node.js";
 import { EXIT, type ExitCode } from "../exit.js";

@@ -5,9 +5,9 @@
 import { randomUUID } from "node:crypto";
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import { KEY64, READ_AT } from "../../client/buckets/batch.js";
-import { wholeBucketLevel } from "../bucket/clear.js";
 import { bucketSettingsIn } from "../connection/bucket-names.js";
 import type { Cluster } from "../connection/cluster.js";
+import { wholeBucketLevel } from "../connection/default-level.js";
 import { type Address, BucketReader } from "../export/from-cluster.js";
 import { needsIdempotencyKey } from "../import/batches.js";
 import { type Item, itemOf, Sender } from "../import/sender.js";

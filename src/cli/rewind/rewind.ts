@@ -5,7 +5,7 @@
  */
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import { DEFAULT_LIMITS } from "../../core/config/limits.js";
-import { confirm } from "../bucket/clear.js";
+import { confirm } from "../confirm.js";
 import { askJson, openCluster } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, failure, onStopSignals } from "../exit.js";
 import { shareBefore } from "../export/from-cluster.js";

@@ -14,6 +14,7 @@ import type { ChangesOptions, FollowOptions, WatchOptions } from "../feed/types.
 import type { PublishOptions, SubscribeOptions } from "../messaging/types.js";
 import type { SessionOptions } from "../sessions/types.js";
 import type { BatchChange, BatchDelete, BatchOptions, BatchPut, BatchRead } from "../types/batch-types.js";
+import type { DeleteAllOptions } from "../types/delete-all-types.js";
 import type { FindOptions } from "../types/index-types.js";
 import type {
   AddManyOptions,
@@ -73,6 +74,7 @@ const CELL_PAGE: Names<DeleteCellsOptions> = { ...CELLS, after: true, limit: tru
 const RANGE: Names<RangeOptions> = { ...CELL_PAGE, reverse: true, single: true, hedge: true };
 const KEYS: Names<KeysOptions> = { ...CALL, limit: true, after: true, prefix: true, hedge: true };
 const ENTRIES: Names<EntriesOptions> = { ...KEYS, single: true };
+const DELETE_ALL: Names<DeleteAllOptions> = { prefix: true, onProgress: true, ...CALL };
 const FIND: Names<FindOptions> = { equal: true, ...RANGE };
 const ADD_MANY: Names<AddManyOptions> = { ...CALL, idempotencyKey: true, return: true };
 const FOLLOW: Names<FollowOptions> = { timeoutMs: true, signal: true, merge: true, onError: true };
@@ -143,6 +145,7 @@ const TAKEN = {
   editMap: EDIT,
   keys: KEYS,
   entries: ENTRIES,
+  deleteAll: DELETE_ALL,
   find: FIND,
   range: RANGE,
   countCells: COUNT_CELLS,
@@ -214,6 +217,7 @@ export const CONCERNS = {
   editMap: OF_EDITS,
   keys: [...OF_PAGES, "ascending"],
   entries: [...OF_PAGES, "ascending", "cell", "siblings"],
+  deleteAll: [...OF_REMOVALS, "readLevel", "limit"],
   find: ["any"],
   range: [...OF_PAGES, "cell"],
   countCells: [...OF_READS, ...OF_SELECTIONS, "cell"],
@@ -392,6 +396,7 @@ function remedyWithoutOption(call: MethodName, name: string, meaning: Meaning): 
   const ours = OUR_OPTIONS[meaning];
   if ((call === "changes" || call === "watch") && ours[0] === "consistency") return "a feed always reads at QUORUM";
   if (call === "getMany" && meaning === "cell") return "name each cell in the list, as { key, sort }";
+  if (call === "deleteAll" && meaning === "cell") return "it deletes whole rows, and deleteAllCells some cells of one";
   if (call === "batch") return `give ${ours[0]} to each item that needs it`;
   if (call.endsWith("of a batch") && ours[0] === "consistency") return "the whole batch has one consistency";
   if (call === "a read of a batch" && meaning === "siblings") return "give it to the whole batch";

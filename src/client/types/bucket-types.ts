@@ -7,6 +7,7 @@
 
 import type { Change, ChangesOptions, WatchedChange, WatchOptions } from "../feed/types.js";
 import type { HasResult, MapEdit, MapFields, SetEdit } from "./collection-types.js";
+import type { DeleteAllOptions, DeletedKeys } from "./delete-all-types.js";
 import type { Index } from "./index-types.js";
 import type {
   AddManyOptions,
@@ -242,6 +243,13 @@ export interface Bucket<Value = unknown, Input = Value> {
     options: Single<EntriesOptions> & Paged,
   ): AsyncGenerator<Entry<Read> & OneValue<Read>, void, undefined>;
   entries<Read extends Value = Value>(options?: EntriesOptions & Paged): AsyncGenerator<Entry<Read>, void, undefined>;
+  /**
+   * Deletes all keys with a prefix, in a bucket of any type, and all cells of their rows. It is not atomic, and keys that
+   * are written meanwhile may stay. After an error, the same call deletes the rest.
+   *
+   *     const { deleted } = await users.deleteAll({ prefix: 'acme/' })
+   */
+  deleteAll(options: DeleteAllOptions): Promise<DeletedKeys>;
   /**
    * A secondary index of this bucket, by which keys are found from the fields of their values. This call sends nothing.
    *

@@ -37,5 +37,13 @@ export type ReplicaState = "same" | "behind" | "failed" | "pending";
  */
 export type ErrorCode = ProblemCode | ClientCode | DocumentCode;
 
-type ClientCode = "connection" | "closed" | "bad-answer" | "siblings" | "locked" | "lock-lost" | "other-cluster";
+type ClientCode =
+  | "connection"
+  | "closed"
+  | "bad-answer"
+  | "siblings"
+  | "locked"
+  | "lock-lost"
+  | "keys-left"
+  | "other-cluster";
 type DocumentCode = "faulty-update" | "incomplete-document" | "not-a-document" | "wrong-buckets";

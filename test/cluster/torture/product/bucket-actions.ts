@@ -149,9 +149,19 @@ function indexCreations(name: string): Order[] {
   ];
 }
 
-/** The command fails while a key is written again and again, so the bucket's programs are stopped. */
+/**
+ * Deletes all keys, or those with a prefix. That fails while a key is written again and again, so the bucket's programs
+ * are stopped.
+ */
 export function clear(operator: Operator): Promise<void> {
-  const { name, model } = operator.bucket;
-  const order = () => operator.order([(doors) => doors.command("bucket clear", [name, "--yes"])]);
-  return operator.workloads.without([name], () => model.write([{ scope: WHOLE_BUCKET }], order));
+  const { random, bucket } = operator;
+  const { name, model } = bucket;
+  const key = model.keys().length > 0 && happens(random, 0.7) ? pick(random, model.keys()) : undefined;
+  const prefix = key?.slice(0, 1) ?? WHOLE_BUCKET;
+  const byCommand: Order = (doors) =>
+    doors.command("bucket clear", [name, "--yes", ...optionsOf({ prefix: prefix || undefined })]);
+  const byClient: Order = (doors) => doors.client("deleteAll", (db) => db.bucket(name).deleteAll({ prefix }));
+  const order = () => operator.order(prefix === WHOLE_BUCKET ? [byCommand] : [byCommand, byClient, byClient]);
+  // The name of each slot begins with its key, so the prefix is the scope of the delete.
+  return operator.workloads.without([name], () => model.write([{ scope: prefix }], order));
 }

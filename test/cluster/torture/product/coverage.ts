@@ -95,7 +95,7 @@ export const COVERAGE = {
     drawn: [
       ...["get", "put", "delete", "create", "compareAndSet", "update", "add", "editSet", "editMap", "batch"],
       ...["transact", "transaction", "eachCell", "clearCells", "deleteAllCells", "eachKey", "index", "changes"],
-      ...["getMany", "session", "has", "field", "entries", "ready"],
+      ...["getMany", "session", "has", "field", "entries", "ready", "deleteAll"],
       ...["createBucket", "alterBucket", "dropBucket", "createIndex", "dropIndex"],
     ],
     readOnly: `
