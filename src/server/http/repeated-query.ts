@@ -14,16 +14,29 @@ type Parsed = Readonly<KeyQuery> | Problem;
 const SEEN_START = `${SEEN.name}=`;
 const SORT_START = `${SORT.name}=`;
 
-/** Returns a parser that remembers its last result. Changed settings are new objects, so they take effect at once. */
+/** The puts of each client have a text of their own, because it has the client's actor. */
+const REMEMBERED_MAX = 512;
+
+/** Returns a parser that remembers its recent results. Changed settings are new objects, so they take effect at once. */
 export function rememberingParser(
   operation: Operation,
 ): (text: string, bucket: BucketConfig, limits: Limits) => Parsed {
-  let last: { text: string; bucket: BucketConfig; limits: Limits; parsed: Parsed } | undefined;
+  const remembered = new Map<BucketConfig, Map<string, Parsed>>();
+  let count = 0;
+  let lastLimits: Limits | undefined;
   const parseWhole = (text: string, bucket: BucketConfig, limits: Limits) => {
-    if (last?.text !== text || last.bucket !== bucket || last.limits !== limits) {
-      last = { text, bucket, limits, parsed: parseQuery(operation, text, bucket, limits) };
+    const known = limits === lastLimits ? remembered.get(bucket)?.get(text) : undefined;
+    if (known !== undefined) return known;
+
+    if (limits !== lastLimits || count === REMEMBERED_MAX) {
+      remembered.clear();
+      count = 0;
+      lastLimits = limits;
     }
-    return last.parsed;
+    const parsed = parseQuery(operation, text, bucket, limits);
+    remembered.set(bucket, (remembered.get(bucket) ?? new Map<string, Parsed>()).set(text, parsed));
+    count++;
+    return parsed;
   };
   // The requests for cells differ in their sort keys. So the text is parsed with a stand-in, which is then replaced.
   const parse = (text: string, bucket: BucketConfig, limits: Limits): Parsed => {
