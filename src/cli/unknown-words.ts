@@ -4,7 +4,7 @@
  */
 
 import type { Command } from "commander";
-import { foreignSetting, needlessText } from "../util/foreign-settings.js";
+import { foreignSetting, needlessText, SEE_COMPARISON } from "../util/foreign-settings.js";
 import { visible } from "./output/one-line.js";
 
 /** The options of other programs that people try, each with ours. */
@@ -49,14 +49,8 @@ const OUR_COMMANDS: readonly (readonly [RegExp, string])[] = [
   [/^toppartitions$/, "top"],
 ];
 
-/** The word that follows an unknown option, behind a space or an `=`. */
-function wordAfter({ args }: Command, given: string): string | undefined {
-  const words = args.flatMap((word) => word.split("="));
-  return words.includes(given) ? words[words.indexOf(given) + 1] : undefined;
-}
-
 /** The options of this command that may be meant, as its help shows them. */
-function meantOptions({ options }: Command, given: string, givenValue: string | undefined): string[] {
+function meantOptions({ options }: Command, given: string): string[] {
   const flagsOf = (names: readonly (string | undefined)[]) =>
     names.flatMap((name) => options.find(({ long }) => long === name)?.flags ?? []);
   const ofOtherProgram = flagsOf([OUR_OPTIONS.find(([others]) => others.test(given))?.[1] ?? ""]);
@@ -68,21 +62,21 @@ function meantOptions({ options }: Command, given: string, givenValue: string | 
   if (ofCount.length > 0) return ofCount;
   const ofOrder = letter === "r" ? flagsOf(["--reverse"]) : [];
 
-  const { ours = "", value } = foreignSetting(letter ?? given, givenValue) ?? {};
+  const ours = foreignSetting(letter ?? given)?.ours ?? "";
   const ofSetting = flagsOf([`--${ours}`, ...(OPTIONS_OF_SETTING[ours] ?? [])]);
   if (ofSetting.length > 0) {
     const meant = ofSetting.slice(0, ours === "consistency" ? 2 : 1);
-    return value === undefined ? [...meant, ...ofOrder] : [`--${ours} ${value}`];
+    return [...meant, ...ofOrder];
   }
   const isAbbreviation = letter !== undefined && ours === "";
   return isAbbreviation ? options.filter(({ long }) => long?.startsWith(`--${letter}`)).map(({ flags }) => flags) : [];
 }
 
 function optionRemedy(command: Command, given: string): string | undefined {
-  const value = wordAfter(command, given);
-  const meant = meantOptions(command, given, value);
-  if (meant.length > 0) return `Did you mean ${meant.join(" or ")}?`;
-  const setting = foreignSetting(given, value);
+  const meant = meantOptions(command, given);
+  const setting = foreignSetting(given);
+  const page = setting === undefined || !given.startsWith("--") ? "" : ` ${SEE_COMPARISON}`;
+  if (meant.length > 0) return `Did you mean ${meant.join(" or ")}?${page}`;
   if (setting !== undefined && setting.ours === undefined) return needlessText(setting);
   const ours = setting?.ours ?? given.slice(2);
   return Object.hasOwn(PLACES, ours) ? PLACES[ours] : undefined;

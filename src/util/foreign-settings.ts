@@ -1,13 +1,12 @@
 /**
  * The names that Cassandra, Riak and the Dynamo paper have for our settings. Each setting has one name here, so the
- * others are not accepted. But the cluster file, the CLI and the client say which of ours is meant.
+ * others are not accepted. But the cluster file, the CLI and the client say which of ours is meant. They never
+ * translate a value: the same value can mean something weaker here, and the comparison explains the differences.
  */
 
 export interface ForeignSetting {
   /** Our key in the cluster file. Undefined if there is nothing to set, and then `note` says why. */
   readonly ours?: string;
-  /** The value that our key needs to have the same effect. */
-  readonly value?: string;
   /** What the name of our key does not tell. */
   readonly note?: string;
 }
@@ -28,11 +27,9 @@ const SETTINGS: readonly (readonly [names: string, setting: ForeignSetting])[] =
   [`${OPTION_SPELLINGS.write} write rw writeconsistencylevel`, { ours: "write" }],
   ["speculativeretry speculativeexecution speculativeexecutionpolicy", { ours: "hedge" }],
   ["defaulttimetolive timetolive defaultttl expiry bitcaskexpiry expirysecs ex expire expires", { ours: "ttl" }],
-  ["allowmult siblings dvvenabled", { ours: "type", value: "siblings" }],
-  ["lastwritewins lww", { ours: "type", value: "register" }],
-  ["datatype buckettype", { ours: "type" }],
-  ["clusteringkey clusteringcolumns clusteringorder", { ours: "type", value: "row" }],
-  ["consistent serialconsistency strongconsistency", { ours: "writes", value: "agreed" }],
+  ["allowmult siblings dvvenabled lastwritewins lww datatype buckettype", { ours: "type" }],
+  ["clusteringkey clusteringcolumns clusteringorder", { ours: "type" }],
+  ["consistent serialconsistency strongconsistency", { ours: "writes" }],
   ["cdc cdcenabled", { ours: "feed" }],
   ["keyspace keyspaces table tables buckettypes", { ours: "buckets" }],
   ["clustername", { ours: "cluster" }],
@@ -61,44 +58,26 @@ const SETTINGS: readonly (readonly [names: string, setting: ForeignSetting])[] =
   ["objectsiblingsmaximum maxsiblings", { ours: "siblingsMax" }],
   ["endpointsnitch snitch", { note: "each entry of nodes in the cluster file names its own rack and datacenter" }],
   ["gcgraceseconds deletemode", { note: "a tombstone is removed when all replicas have it" }],
-  ["readrepairchance dclocalreadrepairchance antientropy", { note: "read repair and anti-entropy are on already" }],
+  ["readrepairchance dclocalreadrepairchance antientropy", { note: "read repair and anti-entropy are always on" }],
   ["sloppyquorum", { note: "only a key's own replicas count for a level, except for writes at ANY" }],
   ["storagebackend backend compaction partitioner", { note: "there is one storage engine, and one partitioner" }],
 ];
 
-/** The settings that mean something else when their value disables them. */
-const DISABLED_SETTINGS: typeof SETTINGS = [
-  ["allowmult siblings", { ours: "type", value: "register" }],
-  [
-    "lastwritewins lww dvvenabled",
-    { note: "a bucket's type alone decides: siblings keeps all concurrent writes, and register only the last" },
-  ],
-  ["consistent strongconsistency", { note: "a bucket needs no consensus by default" }],
-  ["defaulttimetolive timetolive defaultttl expiry bitcaskexpiry expirysecs", { note: "no value expires by default" }],
-  ["pr pw dw", { note: "one consistency level of reads and one of writes say how many replicas are needed" }],
-  [
-    "readrepair readrepairchance dclocalreadrepairchance antientropy",
-    { note: "no setting disables read repair or anti-entropy" },
-  ],
-];
-const DISABLING = /^(false|off|no|none|passive|0)$/i;
-
 /** Riak's `consistent` is a bucket's setting, and other stores have it as an option of a read. The later row wins. */
-const BY_NAME = byName(SETTINGS);
-const DISABLED_BY_NAME = byName(DISABLED_SETTINGS);
+const BY_NAME: ReadonlyMap<string, ForeignSetting> = new Map(
+  SETTINGS.flatMap(([names, setting]) => names.split(" ").map((name) => [name, setting] as const)),
+);
 
-function byName(settings: typeof SETTINGS): ReadonlyMap<string, ForeignSetting> {
-  return new Map(settings.flatMap(([names, setting]) => names.split(" ").map((name) => [name, setting] as const)));
-}
+/** Ends the advice for another store's setting. */
+export const SEE_COMPARISON = "docs/comparison.md compares the settings";
 
-/** What a name such as `n_val`, `--replication-factor` or `buckets.default.allow_mult` means here, with that value. */
-export function foreignSetting(name: string, value?: unknown): ForeignSetting | undefined {
+/** What a name such as `n_val`, `--replication-factor` or `buckets.default.allow_mult` means here. */
+export function foreignSetting(name: string): ForeignSetting | undefined {
   const plain = name
     .toLowerCase()
     .replace(/^buckets\.default\./, "")
     .replace(/[-_.]/g, "");
-  const isDisabled = typeof value !== "object" && DISABLING.test(String(value));
-  return (isDisabled ? DISABLED_BY_NAME.get(plain) : undefined) ?? BY_NAME.get(plain);
+  return BY_NAME.get(plain);
 }
 
 /** The remedy for a setting that has no counterpart here. */

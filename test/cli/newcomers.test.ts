@@ -43,9 +43,8 @@ test("an unknown option or command points to ours", async () => {
     ["bucket create b --n-val 3", /Did you mean --replication/],
     ["bucket create b -w 2", /Did you mean --write <level>\?/],
     ["bucket create b --consistency ONE", /Did you mean --read <level> or --write <level>\?/],
-    ["bucket create b --allow_mult", /Did you mean --type siblings\?/],
-    ["bucket create b --allow_mult false", /Did you mean --type register\?/],
-    ["bucket create b --last-write-wins=false", /no such setting, because a bucket's type alone decides/],
+    ["bucket create b --allow_mult", /Did you mean --type <\w+>\? docs\/comparison\.md/],
+    ["bucket create b --last-write-wins=false", /Did you mean --type <\w+>\?/],
     ["bucket create b --gc-grace-seconds 1", /no such setting, because/],
     ["bucket set b --replication 2", /murmur layout set --replication/],
     ["up --vnodes 8", /cluster.yaml has it as partitions/],
@@ -65,10 +64,9 @@ test("the client points to our names, and goes on ignoring what it has ignored",
   const { db } = node;
   const cases = [
     [{ n_val: 1 }, /did you mean replication\?/],
-    [{ w: 1 }, /did you mean consistency: \{ write: 'QUORUM' \}\?/],
-    [{ allow_mult: true }, /did you mean type: 'siblings'\?/],
-    [{ allow_mult: false }, /did you mean type: 'register'\?/],
-    [{ consistent: false }, /no such setting, because a bucket needs no consensus/],
+    [{ w: 1 }, /did you mean consistency\.write\? docs\/comparison\.md/],
+    [{ allow_mult: true }, /did you mean type\?/],
+    [{ consistent: false }, /did you mean writes\?/],
     [{ default_time_to_live: 60 }, /did you mean ttl\? It takes a duration/],
   ] as const;
   for (const [options, remedy] of cases) await assert.rejects(db.createBucket("b", options as object), remedy);

@@ -71,7 +71,7 @@ export function checkFields(
   for (const [name, value] of Object.entries(given)) {
     if (names.includes(name) || (value === undefined && noun === "option")) continue;
     const nearest = nearestName(name, names);
-    const foreign = noun === "option" ? foreignRemedy(name, names, value) : undefined;
+    const foreign = noun === "option" ? foreignRemedy(name, names) : undefined;
     const remedy = foreign ?? (nearest === undefined ? `it takes ${names.join(", ")}` : `did you mean ${nearest}?`);
     throw badRequest(`${place}: unknown ${noun} ${JSON.stringify(name)}; ${remedy}`);
   }

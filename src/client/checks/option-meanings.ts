@@ -4,7 +4,7 @@
  * option-checks.ts decides by this meaning whether the call may ignore the option.
  */
 
-import { foreignSetting, needlessText, OPTION_SPELLINGS } from "../../util/foreign-settings.js";
+import { foreignSetting, needlessText, OPTION_SPELLINGS, SEE_COMPARISON } from "../../util/foreign-settings.js";
 import { editDistance } from "../../util/text.js";
 
 interface Rule {
@@ -142,15 +142,15 @@ function sortedLetters(word: string): string {
 }
 
 /** The remedy for an option that is Cassandra's or Riak's name for a setting. `names` are the options of the call. */
-export function foreignRemedy(name: string, names: readonly string[], given?: unknown): string | undefined {
-  const setting = foreignSetting(name, given);
+export function foreignRemedy(name: string, names: readonly string[]): string | undefined {
+  const setting = foreignSetting(name);
   if (setting === undefined) return undefined;
-  const { ours, value } = setting;
+  const { ours } = setting;
   if (ours === undefined) return needlessText(setting);
   if (ours === "ttl" && names.includes(ours)) return "did you mean ttl? It takes a duration such as '60s'.";
-  if (names.includes(ours)) return `did you mean ${ours}${value === undefined ? "" : `: '${value}'`}?`;
+  if (names.includes(ours)) return `did you mean ${ours}? ${SEE_COMPARISON}`;
   const isLevel = ours === "read" || ours === "write";
-  if (isLevel && names.includes("consistency")) return `did you mean consistency: { ${ours}: 'QUORUM' }?`;
+  if (isLevel && names.includes("consistency")) return `did you mean consistency.${ours}? ${SEE_COMPARISON}`;
   if (ours === "buckets" && names.includes("nodes")) return "each call names its bucket, as in db.bucket(NAME)";
   const isOfCreation = ours === "replication" || ours === "type" || ours === "writes";
   return isOfCreation ? `that is the setting ${ours}, of db.createBucket(NAME, settings) and cluster.yaml` : undefined;

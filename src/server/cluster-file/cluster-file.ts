@@ -41,7 +41,7 @@ import { type DataFolder, dataFolder, fileNamed, homeOf } from "./data-home.js";
 import { checkRules, DEFAULT_DATACENTER, DEFAULT_LEVEL, type Draft, defaultBind, defaultReplication } from "./rules.js";
 import { type BucketShape, type ClusterShape, clusterShape, type KnownKeys, TEXTS } from "./schema.js";
 import { typingSlip } from "./typing-slips.js";
-import { unknownKey } from "./unknown-keys.js";
+import { MERGE_KEY, MERGE_KEY_REFUSAL, unknownKey } from "./unknown-keys.js";
 
 /** The keys and indexes from the top of the file to a value, such as `["nodes", 1, "http"]`. */
 export type Path = readonly (string | number)[];
@@ -289,10 +289,9 @@ function refuseIssue(file: YamlFile, issue: z.core.$ZodIssue): void {
   const key = String(path.at(-1));
   const known = issue.code === "custom" ? (issue.params as { known?: KnownKeys } | undefined)?.known : undefined;
   if (known === undefined) return file.refuse(path, issue.message);
-  if (path.length === 2 && path[0] === "limits") return file.refuseKey(path, unknownLimitText(key));
-
-  const given = path.reduce<unknown>((outer, name) => Object(outer)[name], file.value);
-  file.refuseKey(path, unknownKey(key, given, known));
+  if (key === MERGE_KEY) return file.refuseKey(path, MERGE_KEY_REFUSAL);
+  const isLimit = path.length === 2 && path[0] === "limits";
+  file.refuseKey(path, isLimit ? unknownLimitText(key) : unknownKey(key, known));
 }
 
 /** Removes the wrong parts, so that the rules can check the rest. */

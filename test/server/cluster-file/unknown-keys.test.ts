@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { parseClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
+import { SEE_COMPARISON } from "../../../src/util/foreign-settings.js";
 
 function sentenceOf(line: string, ofNode = ""): string {
   const text = `cluster: c\nnodes: [{ id: n1, host: 127.0.0.1, http: 1, peer: 2, ${ofNode} }]\n${line}`;
@@ -10,28 +11,34 @@ function sentenceOf(line: string, ofNode = ""): string {
   return mistakes[0]?.sentence ?? "";
 }
 
+function remedyOf(line: string, ofNode = ""): string {
+  return sentenceOf(line, ofNode)
+    .replace(/^.*?; /, "")
+    .replace(new RegExp(`[.;]? ${SEE_COMPARISON}$`), "");
+}
+
 function assertRemedies(cases: readonly (readonly [line: string, remedy: string])[]): void {
-  for (const [line, remedy] of cases) assert.equal(sentenceOf(line).replace(/^.*?; /, ""), remedy, line);
+  for (const [line, remedy] of cases) assert.equal(remedyOf(line), remedy, line);
 }
 
 test("another store's name for a setting points to ours, and to its place", () => {
   assertRemedies([
     ["replication_factor: 1", "did you mean replication?"],
     ["N: 1", "did you mean replication?"],
-    ["r: default", "did you mean consistency: { read: QUORUM }?"],
+    ["r: default", "did you mean read under consistency?"],
     ["cluster_name: c", "did you mean cluster?"],
-    ["speculative_retry: 99p", "did you mean hedge: { after: p99 }?"],
+    ["speculative_retry: 99p", "did you mean hedge?"],
     ["vnodes: 8", "did you mean partitions? It counts those of the whole ring, not of one node"],
-    ["buckets.default.allow_mult: true", "did you mean type: siblings in a bucket under buckets?"],
+    ["buckets.default.allow_mult: true", "did you mean type in a bucket under buckets?"],
     ["listen_address: a", "did you mean host in each entry of nodes?"],
     ["max_hint_window: 3h", "did you mean hintAgeMsMax under limits?"],
     ["consistency: { w: 1 }", "did you mean write?"],
     ["consistency: { n: 1 }", "did you mean replication at the top of the file, or in a bucket under buckets?"],
     ["defaults: { n_val: 1 }", "did you mean replication?"],
-    ["buckets: { b: { dw: 1 } }", "did you mean consistency: { write: QUORUM }?"],
-    ["buckets: { b: { write: agreed } }", "did you mean consistency: { write: QUORUM }, or writes: agreed?"],
-    ["buckets: { b: { consistent: true } }", "did you mean writes: agreed?"],
-    ["buckets: { b: { default_time_to_live: 60 } }", "did you mean ttl: 86400s?"],
+    ["buckets: { b: { dw: 1 } }", "did you mean write under consistency?"],
+    ["buckets: { b: { write: agreed } }", "did you mean write under consistency, or writes?"],
+    ["buckets: { b: { consistent: true } }", "did you mean writes?"],
+    ["buckets: { b: { default_time_to_live: 60 } }", "did you mean ttl?"],
     ["buckets: { b: { props: { n_val: 1 } } }", "write its settings directly in the bucket"],
     ["security: { authenticator: a }", "did you mean tokensFile?"],
     [
@@ -39,35 +46,37 @@ test("another store's name for a setting points to ours, and to its place", () =
       "there is no such setting, because a tombstone is removed when all replicas have it; remove it",
     ],
   ]);
-  assert.match(sentenceOf("", "port: 9042"), /did you mean http\? The port for other nodes is peer$/);
-  assert.match(sentenceOf("", "name: a"), /did you mean id\?$/);
-  assert.match(sentenceOf("", "dc: east"), /did you mean datacenter\?$/);
-  assert.match(sentenceOf("", "num_tokens: 16"), /did you mean partitions at the top of the file\?/);
+  assert.match(remedyOf("", "port: 9042"), /did you mean http\? The port for other nodes is peer$/);
+  assert.match(remedyOf("", "name: a"), /did you mean id\?$/);
+  assert.match(remedyOf("", "dc: east"), /did you mean datacenter\?$/);
+  assert.match(remedyOf("", "num_tokens: 16"), /did you mean partitions at the top of the file\?/);
 });
 
-test("the advice for another store's setting fits its value", () => {
-  const needless = (reason: string) => `there is no such setting, because ${reason}; remove it`;
-  const byType = needless(
-    "a bucket's type alone decides: siblings keeps all concurrent writes, and register only the last",
-  );
-  assertRemedies([
-    ["buckets: { b: { allow_mult: false } }", "did you mean type: register?"],
-    ["buckets: { b: { allow_mult: {} } }", "did you mean type: siblings?"],
-    ["buckets.default.allow_mult: 'false'", "did you mean type: register in a bucket under buckets?"],
-    ["buckets: { b: { last_write_wins: true } }", "did you mean type: register?"],
-    ["buckets: { b: { last_write_wins: false } }", byType],
-    ["buckets: { b: { dvv_enabled: false } }", byType],
-    ["buckets: { b: { consistent: false } }", needless("a bucket needs no consensus by default")],
-    ["strong_consistency: off", needless("a bucket needs no consensus by default")],
-    ["bitcask.expiry: off", needless("no value expires by default")],
-    ["anti_entropy: passive", needless("no setting disables read repair or anti-entropy")],
-    ["read_repair: true", needless("read repair is on already")],
-    ["r: 1", "did you mean consistency: { read: 1 }?"],
-    ["w: all", "did you mean consistency: { write: ALL }?"],
-    ["pw: one", "did you mean consistency: { write: QUORUM }?"],
-    ["pr: all", "did you mean consistency: { read: ALL }?"],
-    ["pr: 0", needless("one consistency level of reads and one of writes say how many replicas are needed")],
-  ]);
+test("the advice for another store's setting names our key and the comparison, and no value", () => {
+  for (const [key, values, ours] of [
+    ["pw", [3, 0, "all"], "write under consistency"],
+    ["rw", [1], "write under consistency"],
+    ["pr", [3], "read under consistency"],
+    ["write_consistency", ["EACH_QUORUM"], "write under consistency"],
+    ["consistency_level", ["ALL"], "consistency"],
+    ["default_time_to_live", [31_536_000, 0], "ttl"],
+    ["allow_mult", [true, false], "type"],
+    ["last_write_wins", [true, false], "type"],
+    ["consistent", [true, false], "writes"],
+  ] as const) {
+    const advice = `expected a known key, found "${key}"; did you mean ${ours}? ${SEE_COMPARISON}`;
+    for (const value of values) assert.equal(sentenceOf(`buckets: { b: { ${key}: ${value} } }`), advice);
+  }
+});
+
+test("a merge key is to be written out, because its removal would lose settings", () => {
+  for (const line of [
+    "buckets: { a: &common { ttl: 1h }, b: { <<: *common, feed: true } }",
+    "limits: { <<: { valueBytesMax: 1000 } }",
+    "<<: { partitions: 8 }",
+  ]) {
+    assert.match(sentenceOf(line), /merge keys are not supported: write out the settings/, line);
+  }
 });
 
 test("a key of another section is told its place, and only an unknown one is to be removed", () => {
