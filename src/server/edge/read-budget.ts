@@ -55,6 +55,8 @@ export interface PipelinedClient {
 /** One request of a client. */
 export class Account {
   bytes = 0;
+  /** Those of its bytes that the request keeps until it has responded. */
+  finalBytes = 0;
   waitingClaims = 0;
   isClosed = false;
 
@@ -86,6 +88,12 @@ export class Claim {
   hold(bytes: number): void {
     this.account.budget.add(this.account, bytes - this.bytes);
     this.bytes = bytes;
+  }
+
+  /** Sets the bytes that are kept until the request has responded. */
+  holdFinally(bytes: number): void {
+    this.hold(bytes);
+    this.account.finalBytes += bytes;
   }
 
   get mayGrow(): boolean {
@@ -346,6 +354,11 @@ export class ReadBudget {
     return true;
   }
 
+  /** Whether a request keeps so much that it gets no more room, even on an idle node. */
+  isTooLarge({ finalBytes }: Account): boolean {
+    return finalBytes >= Math.max(this.limits.readBytesPendingMax, OLDEST_BYTES_MAX);
+  }
+
   enqueue(waiter: Waiter): void {
     const { claim } = waiter;
     if (claim.account.waitingClaims === 0 && this.waitingRequests >= this.limits.requestsPendingMax) {
@@ -388,7 +401,7 @@ export class ReadBudget {
     let isFull = false;
     for (const { waiter, rank } of ranked) {
       const { claim } = waiter;
-      const isLate = nowMs > waiter.untilMs;
+      const isLate = nowMs > waiter.untilMs || this.isTooLarge(claim.account);
       const isPassed: boolean = isFull || isLate || this.waitsForClient(claim);
       if (!isPassed && !(this.mayFetch(claim) && this.hasRoom(claim))) {
         isFull = true;

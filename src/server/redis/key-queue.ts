@@ -6,14 +6,14 @@
 import { TRANSACTION_KEYS_MAX } from "../../core/agreement/transactions/transaction-api.js";
 import type { Limits } from "../../core/config/limits.js";
 import { KeyQueues } from "../edge/queues/key-queues.js";
-import type { Account } from "../edge/read-budget.js";
+import { type Account, NO_ROOM } from "../edge/read-budget.js";
 import { type AtomicChanges, keysOf, mayWrite } from "./atomic-changes.js";
 import { ChangeGroup, type QueuedChange, WAITED_TOO_LONG } from "./change-group.js";
 import { hasScript, type Job, type KeyChanges } from "./key-changes.js";
 import type { Target } from "./keyspace.js";
 import { FailureRefusal } from "./node-requests.js";
 import { JobRefusal, type Reply } from "./reply.js";
-import { memoryOf, release } from "./reply-room.js";
+import { FILLS_THE_BUDGET, memoryOf, release } from "./reply-room.js";
 
 interface Waiting {
   /** The key as the job has found it. A queue may last longer than the settings or the generation of its bucket. */
@@ -161,12 +161,13 @@ export class KeyQueue {
       const readBytes = Math.ceil(release(claims) / replies.length);
       for (let index = 0; index < replies.length; index++) {
         const own = replies[index];
-        claims[index]?.hold(memoryOf(own, readBytes));
+        claims[index]?.holdFinally(memoryOf(own, readBytes));
         together[index]?.resolve(own);
       }
       together.splice(0, replies.length);
-    } catch (thrown) {
+    } catch (error) {
       release(claims);
+      const thrown = lastingRefusal(error, (together[0] as Waiting).account) ?? error;
       const isTooLarge = thrown instanceof FailureRefusal && thrown.failure.kind === "too-large";
       // No command is refused for the size of the others, or for a script of theirs.
       if ((isTooLarge || thrown instanceof JobRefusal) && together.length > 1) return false;
@@ -180,6 +181,12 @@ export class KeyQueue {
 function takeGroups(queue: Entry[]): ChangeGroup[] {
   const end = queue.findIndex((entry) => "job" in entry || !entry.isShared);
   return queue.splice(0, end < 0 ? queue.length : Math.max(1, end)) as ChangeGroup[];
+}
+
+/** The refusal of a job whose read has got no room, if its own command is the cause. */
+function lastingRefusal(thrown: unknown, account: Account): JobRefusal | undefined {
+  const hasNoRoom = thrown instanceof FailureRefusal && thrown.failure.detail === NO_ROOM.detail;
+  return hasNoRoom && account.budget.isTooLarge(account) ? FILLS_THE_BUDGET : undefined;
 }
 
 function refuseLate(together: Waiting[]): void {

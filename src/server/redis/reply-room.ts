@@ -5,7 +5,7 @@
 import type { Limits } from "../../core/config/limits.js";
 import { type Account, Claim, NO_ROOM } from "../edge/read-budget.js";
 import type { DeferredReply } from "./draft.js";
-import { itemsIn, JobRefusal, type Reply, sizeOf } from "./reply.js";
+import { itemsIn, JobRefusal, type Reply, sizeOf, UNSUPPORTED } from "./reply.js";
 
 /** About what a text takes on the heap beside its characters. */
 const ITEM_BYTES = 48;
@@ -15,6 +15,11 @@ const VALUE_BYTES_MIN = 1024;
 const WAITING_FACTOR = 5;
 
 const REFUSAL = new JobRefusal(`TRYAGAIN ${NO_ROOM.detail}; nothing was changed`);
+
+/** A retry cannot help a command that fills the budget by itself. */
+export const FILLS_THE_BUDGET: JobRefusal = new JobRefusal(
+  `${UNSUPPORTED} the values that this command reads need too much memory together (readBytesPendingMax): name fewer keys at once`,
+);
 
 type Deadlines = Pick<Limits, "requestDeadlineMs" | "requestDeadlineMsMax">;
 

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Claim, ReadBudget } from "../../../src/server/edge/read-budget.js";
+import { Claim, NO_ROOM, ReadBudget } from "../../../src/server/edge/read-budget.js";
 import type { Job, KeyChanges } from "../../../src/server/redis/key-changes.js";
 import { KeyQueue } from "../../../src/server/redis/key-queue.js";
 import type { Target } from "../../../src/server/redis/keyspace.js";
@@ -88,4 +88,27 @@ test("after any other failure no command is repeated, because it may have been a
   });
   await Promise.all([add(), add()].map((replies) => assert.rejects(replies, FailureRefusal)));
   assert.deepEqual(changes, [[0, 1]]);
+});
+
+test("a command that fills the budget by itself is refused for good, and no other with it", async () => {
+  const limits = { readBytesPendingMax: VALUE_BYTES_MAX, requestsPendingMax: 10 };
+  const budget = new ReadBudget(limits, { count: () => {} }, { flowingBytes: 0 });
+  // Each job keeps a reply of about 48 MB, and the first of those that come together pays for their read.
+  const reply = new Array<number>(1_000_000).fill(1);
+  const make: KeyChanges["make"] = async (_target, together) => {
+    const { claim } = together[0] as Job;
+    if (claim.account !== large) return [[1]];
+    const noRoom = new FailureRefusal({ ...NO_ROOM, mayHaveApplied: false } as FailureRefusal["failure"]);
+    if (!claim.mayGrow) await new Promise<void>((begin, fail) => claim.wait(600_000, begin, () => fail(noRoom)));
+    return [[reply]];
+  };
+  const queue = new KeyQueue({ make } as KeyChanges, { valueBytesMax: VALUE_BYTES_MAX, requestDeadlineMs: 60_000 });
+  const [large, small] = [budget.open(), budget.open()];
+  const jobs = [large, large, large, large, small].map((account) => {
+    const job = { steps: [], read: "QUORUM", session: account.rank, bytes: 1, claim: new Claim(account) };
+    return queue.add(TARGET, job as unknown as Job).then(() => "served", JSON.stringify);
+  });
+  const outcomes = await Promise.all(jobs);
+  assert.match(outcomes[3] as string, /UNSUPPORTED .* name fewer keys at once/);
+  assert.deepEqual(outcomes.toSpliced(3, 1), ["served", "served", "served", "served"]);
 });
