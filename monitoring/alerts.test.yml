@@ -365,6 +365,15 @@ tests:
               summary: 'A link to n3 keeps breaking'
               description: 'Check the network between the peer ports for lost packets and a wrong MTU, and the logs of both nodes for crashes and pauses: docs/troubleshooting.md.'
 
+  - name: four breaks of a link do not fire, although Prometheus extrapolates them
+    interval: 1m
+    input_series:
+      - { series: 'murmur_link_breaks_total{job="murmur", instance="n1", peer="n2"}', values: '1x10 2 3 4 5x10' }
+    alert_rule_test:
+      - alertname: MurmurLinkKeepsBreaking
+        eval_time: 20m30s
+        exp_alerts: []
+
   - name: one disk is slow, one hangs, and one was slow for a moment
     interval: 1m
     input_series:

@@ -21,8 +21,9 @@ groups:
           description: '`murmur status` says which. Start it, or check the network between the peer ports, and stop no other node meanwhile.'
 
       # A restart counts once at most, and an announced one not at all. This also sees breaks that are minutes apart.
+      # Prometheus extrapolates, so that four breaks give a little more than 4.
       - alert: MurmurLinkKeepsBreaking
-        expr: max by (job, peer) (increase(murmur_link_breaks_total[15m])) > 4
+        expr: max by (job, peer) (increase(murmur_link_breaks_total[15m])) > 4.5
         labels: { severity: warning }
         annotations:
           summary: 'A link to {{ $labels.peer }} keeps breaking'

@@ -83,7 +83,7 @@ test(
     const { cluster, url, forPeers, metrics, isFlapping } = await start(context, PATIENT);
     await cluster.drain("n3");
     await cluster.start("n3");
-    assert.doesNotMatch(await metrics(), /^murmur_link_breaks_total\{peer="n3"\} [1-9]/m);
+    assert.match(await metrics(), /^murmur_link_breaks_total\{peer="n3"\} 0$/m);
 
     await eventually(async () => {
       forPeers.reset();

@@ -73,6 +73,8 @@ export class Reachability {
     };
     this.paths.set(node, path);
     this.down.add(path);
+    // Prometheus sees no increase in the first value of a series.
+    this.world.meter.count("murmur_link_breaks_total", { peer: node }, 0);
   }
 
   remove(node: NodeId): void {

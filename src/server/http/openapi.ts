@@ -25,6 +25,7 @@ export function openApi(version: string, limits: Limits): Json {
   return {
     openapi: "3.1.0",
     info: { title: "MurmurDB", version, description: "A leaderless, replicated key-value store." },
+    servers: [{ url: "/", description: "The node that has served this document." }],
     paths: Object.assign({}, ...DATA_PATHS.map((each) => dataPaths(each, limits)), adminPaths()),
     // Whether a token is needed depends on the cluster file.
     security: [{ token: [] }, {}],

@@ -235,3 +235,11 @@ test("where several problems have one status, its description names all", async 
     if (status === 503 && code !== "behind") assert.ok(busy?.description?.includes(`${code}: ${title}.`), code);
   }
 });
+
+test("the document names its own node as the server, which linters and generators demand", async () => {
+  const { servers } = (await edge.ask("GET", "/openapi.json")).json as { servers: { url: string }[] };
+  assert.deepEqual(
+    servers.map(({ url }) => url),
+    ["/"],
+  );
+});
