@@ -87,6 +87,10 @@ const UNKNOWN_AUTHORITY: ReadonlySet<string> = new Set([
   "CERT_SIGNATURE_FAILURE",
 ]);
 
+/** Matches the other errors of a certificate's check. Node.js calls those UNSPECIFIED for which it has no name. */
+const REFUSED_CERTIFICATE =
+  /^(CERT_|ERROR_IN_CERT_|UNABLE_TO_DE(CRYPT|CODE)_|(INVALID_(CA|PURPOSE)|PATH_LENGTH_EXCEEDED|UNSPECIFIED)$)/;
+
 /** Matches OpenSSL's errors for a server that responds to a TLS handshake with something that is not TLS. */
 const NO_TLS = /wrong.version.number|packet.length.too.long/i;
 
@@ -106,6 +110,8 @@ export function tlsTrouble({ code = "", message }: NodeJS.ErrnoException, ca: st
     const remedy = "use the name in cluster.yaml, or add this one to security.allowedHosts and run `murmur certs`";
     return `its certificate is not for this address (${message}); ${remedy}`;
   }
+  if (REFUSED_CERTIFICATE.test(code))
+    return `TLS refuses its certificate (${message}); \`murmur config check\` says why`;
   return NO_TLS.test(`${code} ${message}`)
     ? "it does not speak https; a node does when it has security.tls"
     : undefined;

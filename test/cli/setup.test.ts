@@ -54,7 +54,7 @@ test("init --hosts makes a folder for each host with which its node can start, a
     assert.equal(config.cluster, "shop");
     assert.equal(config.buckets.get("redis")?.type, "redis");
     assert.equal(config.buckets.get("redis-exact")?.isAgreed, true);
-    assert.deepEqual(fileMistakes(config, path), []);
+    assert.deepEqual(await fileMistakes(config, path), []);
     const { cert, key } = readTlsFiles(config.security.tls as TlsFiles);
     assert.match(String(cert), /^-----BEGIN CERTIFICATE/);
     assert.match(String(key), /^-----BEGIN PRIVATE KEY/);
@@ -73,16 +73,16 @@ test("init --hosts makes a folder for each host with which its node can start, a
 test("certs makes what is missing, renews what no longer fits, and keeps the rest", async () => {
   const path = written();
   assert.deepEqual(
-    fileMistakes(read(path), path).map(({ line, key }) => `${line} ${key}`),
+    (await fileMistakes(read(path), path)).map(({ line, key }) => `${line} ${key}`),
     ["6 security.tokensFile", "7 security.tls", "7 security.tls"],
   );
   assert.deepEqual(changesOf(await issue(path)), ["made", "made"]);
-  assert.deepEqual(fileMistakes(read(path), path), []);
+  assert.deepEqual(await fileMistakes(read(path), path), []);
   const { nodes, written: others, token } = await issue(path);
   assert.deepEqual([changesOf({ nodes } as IssuedFiles), others, token], [["kept", "kept"], [], undefined]);
   const [first] = nodes;
   rmSync(first?.files.tls.key as string);
-  assert.match(fileMistakes(read(path), path)[0]?.sentence ?? "", /n1 .*node\.key is missing; `murmur certs`/);
+  assert.match((await fileMistakes(read(path), path))[0]?.sentence ?? "", /n1 .*node\.key is missing; `murmur certs`/);
   assert.deepEqual(changesOf(await issue(path)), ["renewed", "kept"]);
   writeFileSync(path, `cluster: shop\n${NODES.replace("db2", "db3")}\n${SECURITY}\n  allowedHosts: [shop.example]\n`);
   assert.deepEqual(changesOf(await issue(path)), ["renewed", "made"]);
@@ -110,7 +110,7 @@ test("a certificate in its last weeks is told and renewed", async () => {
   const old = await newNodeCertificate(authority, names, Date.now() - 700 * 86_400_000);
   writeFileSync(cert, old.cert);
   writeFileSync(key, old.key);
-  assert.deepEqual(fileMistakes(read(path), path), []);
+  assert.deepEqual(await fileMistakes(read(path), path), []);
   assert.match(
     fileWarnings(read(path), path)[0]?.sentence ?? "",
     /expire soon: n1 until \d{4}-\d\d-\d\d; `murmur certs`/,
@@ -211,10 +211,10 @@ test("after the end of the authority, nodes and commands name --new-ca, which me
   const { path, files } = await withAuthority(-2);
   const advice = /ca\.crt has expired on .*`murmur certs --new-ca`/;
   assert.throws(() => readTlsFiles(files), advice);
-  assert.match(fileMistakes(read(path), path).at(-1)?.sentence ?? "", advice);
+  assert.match((await fileMistakes(read(path), path)).at(-1)?.sentence ?? "", advice);
   await assert.rejects(issue(path), advice);
   assert.deepEqual(changesOf(await issue(path, "new")), ["renewed", "renewed"]);
-  assert.deepEqual(fileMistakes(read(path), path), []);
+  assert.deepEqual(await fileMistakes(read(path), path), []);
 });
 
 test("a node measures the earlier of both ends, and warns once when its files stay away", async (context) => {

@@ -101,7 +101,7 @@ async function mistakesOf(
     }));
   }
   const ofMerges = mergeMistakes(path, await mergeRefusals(config));
-  return [...ofMerges, ...fileMistakes(config, path), ...mistakesAt(path, () => refusals)];
+  return [...ofMerges, ...(await fileMistakes(config, path)), ...mistakesAt(path, () => refusals)];
 }
 
 /** The merge functions with which a node would not start, and why. */

@@ -98,9 +98,14 @@ export function hasTlsTrouble(error: NodeJS.ErrnoException): boolean {
   return tlsTrouble(error, "") !== undefined;
 }
 
+/** The request of node:https, as an error of axios has it. Nothing of it is sent before the TLS handshake is done. */
+interface FailedRequest {
+  readonly socket?: { readonly secureConnecting?: boolean } | null;
+}
+
 /** Whether the request certainly did not reach the node. */
-export function wasNeverSent(error: NodeJS.ErrnoException): boolean {
-  return isConnectError(error) || hasTlsTrouble(error);
+export function wasNeverSent(error: NodeJS.ErrnoException & { readonly request?: FailedRequest }): boolean {
+  return isConnectError(error) || hasTlsTrouble(error) || error.request?.socket?.secureConnecting === true;
 }
 
 function readPem(path: string, name: string): Buffer {

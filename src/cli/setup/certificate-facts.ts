@@ -14,6 +14,7 @@ import {
   notAfterMs,
   readTlsFiles,
 } from "../../server/system/tls.js";
+import { handshakeTrouble } from "../../server/system/trial-handshake.js";
 import { shown } from "../output/terminal.js";
 
 /** The node of a certificate, and the names and addresses that others dial. */
@@ -49,11 +50,11 @@ export function caExpiryWarning(endMs: number): string {
 }
 
 /** Why a node cannot use its TLS files, or undefined if it can. */
-export function troubleOf(files: TlsFiles, names: NodeNames): string | undefined {
+export async function troubleOf(files: TlsFiles, names: NodeNames): Promise<string | undefined> {
   const missing = [files.ca, files.cert, files.key].find((path) => !existsSync(path));
   if (missing !== undefined) return `${shown(missing)} is missing`;
   try {
-    readTlsFiles(files);
+    const material = readTlsFiles(files);
     // A company's certificate may be followed by those of the authorities between it and the trusted one.
     const chain = certificatesIn(files.cert);
     const [certificate] = chain as [X509Certificate];
@@ -61,7 +62,9 @@ export function troubleOf(files: TlsFiles, names: NodeNames): string | undefined
       return `${shown(files.cert)} is signed by no CA in ${shown(files.ca)}`;
     }
     const lacking = lackingNames(certificate, names);
-    return lacking.length === 0 ? undefined : `${shown(files.cert)} is not for ${lacking.join(", ")}`;
+    if (lacking.length > 0) return `${shown(files.cert)} is not for ${lacking.join(", ")}`;
+    const refusal = await handshakeTrouble(material);
+    return refusal === undefined ? undefined : `TLS refuses ${shown(files.cert)}: ${refusal}`;
   } catch (error) {
     return (error as Error).message;
   }

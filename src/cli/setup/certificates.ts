@@ -24,6 +24,7 @@ import {
   X509CertificateGenerator,
 } from "@peculiar/x509";
 import { nodeUri } from "../../core/config/cluster.js";
+import { handshakeTrouble } from "../../server/system/trial-handshake.js";
 import { failure } from "../exit.js";
 import type { NodeNames } from "./certificate-facts.js";
 
@@ -61,11 +62,40 @@ export async function newAuthority(cluster: string, nowMs: number = Date.now()):
   return issued(certificate, keys);
 }
 
+/**
+ * Issues a certificate that TLS accepts from a node which trusts `ca`, or throws the reason why there is none. It has
+ * those names of the node's own machine that the CAs allow: a company's CA is often limited to the company's domain.
+ */
+export async function triedNodeCertificate(authority: Issued, names: NodeNames, ca: string): Promise<Issued> {
+  const attempt = async (ownNames: readonly string[]) => {
+    const made = await newNodeCertificate(authority, names, Date.now(), ownNames);
+    return { made, trouble: await handshakeTrouble({ ...made, ca }) };
+  };
+  const complete = await attempt(OWN_MACHINE);
+  if (complete.trouble === undefined) return complete.made;
+
+  let { made, trouble } = await attempt([]);
+  if (trouble !== undefined) {
+    const wanted = [...names.hosts, nodeUri(names.cluster, names.id)].join(", ");
+    const remedy = "no certificate was changed; correct that, or use another CA";
+    throw failure(`TLS refuses this CA's certificate for ${names.id} (${wanted}): ${trouble}; ${remedy}`);
+  }
+  const allowed: string[] = [];
+  for (const name of OWN_MACHINE) {
+    const wider = await attempt([...allowed, name]);
+    if (wider.trouble !== undefined) continue;
+    allowed.push(name);
+    made = wider.made;
+  }
+  return made;
+}
+
 /** Issues the certificate of a node. It is valid from `nowMs` for about two years, and no longer than its CA. */
 export async function newNodeCertificate(
   authority: Issued,
   names: NodeNames,
   nowMs: number = Date.now(),
+  ownNames: readonly string[] = OWN_MACHINE,
 ): Promise<Issued> {
   const keys = await newKeys();
   const signer = new X509Certificate(authority.cert);
@@ -83,7 +113,7 @@ export async function newNodeCertificate(
       new BasicConstraintsExtension(false, undefined, true),
       new KeyUsagesExtension(KeyUsageFlags.digitalSignature, true),
       new ExtendedKeyUsageExtension([ExtendedKeyUsage.serverAuth, ExtendedKeyUsage.clientAuth]),
-      new SubjectAlternativeNameExtension(alternativeNames(names)),
+      new SubjectAlternativeNameExtension(alternativeNames(names, ownNames)),
       signerId ? new AuthorityKeyIdentifierExtension(signerId) : await AuthorityKeyIdentifierExtension.create(signer),
       await SubjectKeyIdentifierExtension.create(keys.publicKey),
     ],
@@ -91,12 +121,17 @@ export async function newNodeCertificate(
   return issued(certificate, keys);
 }
 
-function alternativeNames({ cluster, id, hosts }: NodeNames): JsonGeneralNames {
-  const dialled = [...new Set([...hosts, ...OWN_MACHINE])];
+function alternativeNames({ cluster, id, hosts }: NodeNames, ownNames: readonly string[]): JsonGeneralNames {
+  const dialled = [...new Set([...hosts.map(withoutDottedPart), ...ownNames])];
   return [
     ...dialled.map((host) => ({ type: isIP(host) === 0 ? ("dns" as const) : ("ip" as const), value: host })),
     { type: "url", value: nodeUri(cluster, id) },
   ];
+}
+
+/** The library misreads an IPv6 address such as `::ffff:10.0.0.1`. A URL spells it in hexadecimal digits alone. */
+function withoutDottedPart(host: string): string {
+  return isIP(host) === 6 && host.includes(".") ? new URL(`https://[${host}]`).hostname.slice(1, -1) : host;
 }
 
 function validity(days: number, nowMs: number): { readonly notBefore: Date; readonly notAfter: Date } {

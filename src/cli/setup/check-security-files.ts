@@ -17,13 +17,13 @@ import { commonFiles, type NodeFiles, namesOf, nodeFilesOf } from "./host-folder
 const REMEDY = "`murmur certs` makes what is missing";
 
 /** The mistakes in certificates and tokens with which a node would not start, or would be refused by the others. */
-export function fileMistakes(config: ClusterConfig, path: string): ConfigMistake[] {
+export async function fileMistakes(config: ClusterConfig, path: string): Promise<ConfigMistake[]> {
   const { tokensFile, tls } = config.security;
   const troubles: { at: Path; sentence: string }[] = [];
   const tokens = tokensFile === undefined ? undefined : tokensTrouble(tokensFile);
   if (tokens !== undefined) troubles.push({ at: ["security", "tokensFile"], sentence: tokens });
   for (const { node, tls: files } of tls === undefined ? [] : nodeFilesOf(config, tls, path)) {
-    const trouble = troubleOf(files, namesOf(config, node));
+    const trouble = await troubleOf(files, namesOf(config, node));
     if (trouble !== undefined) {
       troubles.push({
         at: ["security", "tls"],

@@ -10,7 +10,15 @@ import { hashOfToken, newToken, tokenLine } from "../../server/edge/tokens.js";
 import { readSecret } from "../../server/system/secret-files.js";
 import { dayOf, isIssuer, NEW_AUTHORITY, notAfterMs } from "../../server/system/tls.js";
 import { failure } from "../exit.js";
-import { caExpiryOf, caExpiryWarning, certificatesIn, expiresSoon, lastDayOf, troubleOf } from "./certificate-facts.js";
+import {
+  caExpiryOf,
+  caExpiryWarning,
+  certificatesIn,
+  expiresSoon,
+  lastDayOf,
+  type NodeNames,
+  troubleOf,
+} from "./certificate-facts.js";
 import type { Issued } from "./certificates.js";
 import { commonFiles, HOSTS, type NodeFiles, namesOf, nodeFilesOf } from "./host-folders.js";
 import { ignoreInGit, ignoreLineOf } from "./private-files.js";
@@ -64,9 +72,16 @@ export async function issueFiles(
   const places = nodeFilesOf(config, tls, path);
   keepOutOfGit(config, tls, places, resolve(dirname(path)));
   const authority = await authorityOf(config.cluster, tls.ca, change, write);
-  if (change === "remove-old") removeOld(places, tls.ca, authority, write);
-  if (authority.key === undefined) checkNothingToSign(config, places, tls.ca);
-  // After all that may be refused: the token is shown only at the end.
+  const remaining = change === "remove-old" ? withoutOldAuthority(places, tls.ca, authority) : undefined;
+  const renewals: (Renewal | undefined)[] = [];
+  for (const { node, tls: own } of places) {
+    // The copies of the CA's file in the folders of the hosts may still be outdated.
+    const files = { ...own, ca: relative("", tls.ca) };
+    renewals.push(await renewalFor(namesOf(config, node), files, authority, change));
+  }
+
+  // Nothing is refused from here on: running nodes adopt the files, and the token is shown only at the end.
+  if (remaining !== undefined) write(tls.ca, remaining, PUBLIC);
   const { tokensFile } = config.security;
   const token = tokensFile === undefined || existsSync(tokensFile) ? undefined : newToken();
   if (token !== undefined && tokensFile !== undefined) {
@@ -81,8 +96,7 @@ export async function issueFiles(
       write(join(folder, target), readFileSync(source), resolve(source) === tls.ca ? PUBLIC : PRIVATE);
     }
   }
-  const nodes: NodeCertificate[] = [];
-  for (const files of places) nodes.push(await certificateFor(config, files, authority, change));
+  const nodes = places.map((files, index) => writeCertificate(files, renewals[index]));
   const warning = expiresSoon(authority.endMs) ? caExpiryWarning(authority.endMs) : undefined;
   return { nodes, authorities: certificatesIn(tls.ca).map(lastDayOf), warning, written, token };
 }
@@ -169,8 +183,8 @@ function privateKeyOf(pem: string, file: string): KeyObject {
   }
 }
 
-/** Ends the change of the authority: nothing that the old one has signed is trusted any more. */
-function removeOld(places: readonly NodeFiles[], ca: string, { certificate, key }: Authority, write: Write): void {
+/** The text of `ca` that ends a change of the authority: nothing that the old one has signed is trusted any more. */
+function withoutOldAuthority(places: readonly NodeFiles[], ca: string, { certificate, key }: Authority): string {
   if (key === undefined) throw failure(NO_KEY);
   const late = places.find(
     ({ tls }) => existsSync(tls.cert) && !certificatesIn(tls.cert).some((each) => isIssuer(certificate, each)),
@@ -186,41 +200,43 @@ function removeOld(places: readonly NodeFiles[], ca: string, { certificate, key 
     if (!isIssuer(below, below))
       kept.push(...certificatesIn(ca).filter((each) => isIssuer(each, below) && !isKept(each)));
   }
-  write(ca, kept.join(""), PUBLIC);
+  return kept.join("");
 }
 
 const NO_KEY = "the private key of the CA (ca.key) is not here: run this on the machine that has it";
 
-/** Refuses before the first file is written. The copies of `ca` in the folders of the hosts may still be outdated. */
-function checkNothingToSign(config: ClusterConfig, places: readonly NodeFiles[], ca: string): void {
-  for (const { node, tls } of places) {
-    const reason = troubleOf({ ...tls, ca: relative("", ca) }, namesOf(config, node));
-    if (reason !== undefined) throw failure(`${node.id}: ${reason}; ${NO_KEY}`);
-  }
+/** A new certificate that is not written yet, and why the node needs it. */
+interface Renewal {
+  readonly issued: Issued;
+  readonly reason: string;
 }
 
-async function certificateFor(
-  config: ClusterConfig,
-  files: NodeFiles,
+/** Returns undefined if the node keeps its certificate. */
+async function renewalFor(
+  names: NodeNames,
+  tls: TlsFiles,
   authority: Authority,
   change: AuthorityChange,
-): Promise<NodeCertificate> {
-  const { node, tls } = files;
-  const names = namesOf(config, node);
+): Promise<Renewal | undefined> {
+  const reason = (await troubleOf(tls, names)) ?? reasonToRenew(tls, authority, change);
+  if (reason === undefined) return undefined;
+  if (authority.key === undefined) throw failure(`${names.id}: ${reason}; ${NO_KEY}`);
+  const { triedNodeCertificate } = await import("./certificates.js");
+  const signer: Issued = { cert: authority.certificate.toString(), key: authority.key };
+  return { issued: await triedNodeCertificate(signer, names, readFileSync(tls.ca, "utf8")), reason };
+}
+
+function writeCertificate(files: NodeFiles, renewal: Renewal | undefined): NodeCertificate {
+  const { tls } = files;
   const isThere = existsSync(tls.cert);
-  const reason = troubleOf(tls, names) ?? reasonToRenew(tls, authority, change);
-  if (reason !== undefined) {
-    if (authority.key === undefined) throw failure(`${node.id}: ${reason}; ${NO_KEY}`);
-    const { newNodeCertificate } = await import("./certificates.js");
-    const issued: Issued = { cert: authority.certificate.toString(), key: authority.key };
-    const { cert, key } = await newNodeCertificate(issued, names);
-    replaceFile(tls.key, key, PRIVATE);
-    replaceFile(tls.cert, cert, PUBLIC);
+  if (renewal !== undefined) {
+    replaceFile(tls.key, renewal.issued.key, PRIVATE);
+    replaceFile(tls.cert, renewal.issued.cert, PUBLIC);
   }
   const [certificate] = certificatesIn(tls.cert) as [X509Certificate];
   const until = lastDayOf(certificate);
-  if (reason === undefined) return { files, until, change: "kept" };
-  return isThere ? { files, until, change: "renewed", reason } : { files, until, change: "made" };
+  if (renewal === undefined) return { files, until, change: "kept" };
+  return isThere ? { files, until, change: "renewed", reason: renewal.reason } : { files, until, change: "made" };
 }
 
 /**

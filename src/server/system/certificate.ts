@@ -1,27 +1,35 @@
 /**
  * The certificate of a node. Its files are read again when they change, so that it can be renewed without a restart.
  */
+import { X509Certificate } from "node:crypto";
 import type { TlsFiles } from "../../core/config/cluster.js";
 import type { Cancel, Clock, Log, Meter } from "../../core/ports.js";
 import { watchFiles } from "./secret-files.js";
 import { type CertificateExpiry, expiryOf, readTlsFiles, type TlsMaterial } from "./tls.js";
+import { handshakeTrouble } from "./trial-handshake.js";
+
+/** A certificate that has failed its trial may only be early, so it is tried again after this time. */
+const TRY_AGAIN_MS = 60_000;
 
 export class Certificate {
   private current: TlsMaterial;
   private currentExpiry: CertificateExpiry;
   private readonly stopWatching: Cancel;
+  /** Ends the trial of new files, or the wait for their next one. */
+  private cancelTrial: Cancel = () => {};
   private readonly listeners: ((material: TlsMaterial) => void)[] = [];
 
-  /** Throws an error with the remedy if the files cannot be used. */
+  /** Throws an error with the remedy if the files cannot be used. `uri` is the name by which peers know this node. */
   constructor(
     private readonly files: TlsFiles,
-    clock: Clock,
+    private readonly clock: Clock,
     private readonly log: Log,
     private readonly meter: Meter,
+    private readonly uri?: string,
   ) {
     this.current = readTlsFiles(files);
     this.currentExpiry = this.measure();
-    this.stopWatching = watchFiles(clock, Object.values(files), () => this.readAgain(), log);
+    this.stopWatching = watchFiles(clock, Object.values(files), () => void this.readAgain(), log);
   }
 
   get material(): TlsMaterial {
@@ -39,19 +47,50 @@ export class Certificate {
 
   close(): void {
     this.stopWatching();
+    this.cancelTrial();
   }
 
   /** The files are replaced one after the other, so a pair that does not fit yet is normal for a moment. */
-  private readAgain(): void {
-    const { cert } = this.files;
+  private async readAgain(): Promise<void> {
+    this.cancelTrial();
+    let material: TlsMaterial;
     try {
-      this.current = readTlsFiles(this.files);
+      material = readTlsFiles(this.files);
     } catch (error) {
-      return this.log.warn(`the new certificate is not used, and the old one stays: ${(error as Error).message}`);
+      return this.keepOld((error as Error).message);
     }
+
+    let isCancelled = false;
+    this.cancelTrial = () => {
+      isCancelled = true;
+    };
+    const trouble = await this.troubleOf(material);
+    // If peers would refuse the old certificate too, the new one loses nothing, and clients may need it.
+    const isWorse = trouble !== undefined && (await this.troubleOf(this.current)) === undefined;
+    if (isCancelled) return;
+    if (!isWorse) return this.adopt(material);
+    this.keepOld(`${trouble}; correct the files before this node restarts`);
+    this.cancelTrial = this.clock.after(TRY_AGAIN_MS, () => void this.readAgain());
+  }
+
+  /** Why peers would refuse a certificate of this node. */
+  private async troubleOf(material: TlsMaterial): Promise<string | undefined> {
+    const { uri, files } = this;
+    const names = new X509Certificate(material.cert as Buffer).subjectAltName?.split(", ") ?? [];
+    if (uri !== undefined && !names.includes(`URI:${uri}`)) return `${files.cert} is not for ${uri}`;
+    const refusal = await handshakeTrouble(material);
+    return refusal === undefined ? undefined : `TLS refuses ${files.cert}: ${refusal}`;
+  }
+
+  private keepOld(reason: string): void {
+    this.log.warn(`the new certificate is not used, and the old one stays: ${reason}`);
+  }
+
+  private adopt(material: TlsMaterial): void {
+    this.current = material;
     this.currentExpiry = this.measure();
     for (const listener of this.listeners) listener(this.current);
-    this.log.info("the node uses its new certificate", { cert });
+    this.log.info("the node uses its new certificate", { cert: this.files.cert });
   }
 
   /**

@@ -131,6 +131,7 @@ test("a new certificate is used without a restart, and a faulty one is not", asy
   renameSync(next.key, files.key);
   renameSync(next.cert, files.cert);
   made.look();
+  await eventually(async () => log.at(-1) === "the node uses its new certificate");
   assert.notEqual(await serial(), first);
   assert.equal(
     made.meter.value("murmur_certificate_expires_seconds"),
