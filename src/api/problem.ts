@@ -95,6 +95,9 @@ export function methodNotAllowed(method: string | undefined, allowed: string): P
   return new Problem("method-not-allowed", `${method} is not for this path; it takes ${allowed}`, ["Allow", allowed]);
 }
 
+/** These words mark the refusal of a node that has no free connection, so that the CLI asks another node. */
+export const CONNECTIONS_ARE_OPEN = "connections are open";
+
 export function overloaded(detail: string): Problem {
   return new Problem("overloaded", detail, RETRY_AFTER);
 }

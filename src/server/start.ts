@@ -9,12 +9,14 @@
 
 import { readFileSync, statSync } from "node:fs";
 import { resolve } from "node:path";
+import type { ProcessStatus } from "../api/reports/reports.js";
 import { readStateRecord, type StateRecord } from "../core/cluster-log/records.js";
 import {
   type BucketConfig,
   type ClusterConfig,
   clientUrl,
   type NodeConfig,
+  nodeUri,
   tlsFilesOf,
 } from "../core/config/cluster.js";
 import { DEFAULT_LIMITS, type Limits, unknownLimitText } from "../core/config/limits.js";
@@ -47,7 +49,7 @@ import { abortWarning } from "./storage/sqlite-library.js";
 import { openStorage, type SqliteStorage } from "./storage/storage.js";
 import { Certificate } from "./system/certificate.js";
 import { RealClock } from "./system/clock.js";
-import { connectionsWithin } from "./system/file-descriptors.js";
+import { connectionsWithin, OPEN_FILES_LIMIT } from "./system/file-descriptors.js";
 import { PromMeter } from "./system/meter.js";
 import { closeToOthers } from "./system/private-paths.js";
 import { RealRandom } from "./system/random.js";
@@ -115,6 +117,8 @@ export function startNode(options: StartOptions, onOutcome: (outcome: StartOutco
   startRejoining((rejoining, onEnd) => new Starting(options, rejoining, onEnd).begin(), onOutcome);
 }
 
+type ConnectionCounts = Pick<ProcessStatus, "connections" | "connectionsMax">;
+
 class Starting {
   private readonly clock: RealClock;
   private readonly random = new RealRandom();
@@ -173,7 +177,8 @@ class Starting {
     const { tls, tokensFile } = config.security;
     let key = "tls";
     try {
-      this.certificate = tls && new Certificate(tlsFilesOf(tls, id), this.clock, log, this.meter);
+      this.certificate =
+        tls && new Certificate(tlsFilesOf(tls, id), this.clock, log, this.meter, nodeUri(config.cluster, id));
       key = "tokensFile";
       // Only a check: a node that cannot serve leaves its store as it was.
       if (tokensFile !== undefined) readTokens(tokensFile);
@@ -380,9 +385,9 @@ class Starting {
     });
     if (localNode.ring.members.length === 1) versions.save();
     const { config } = localNode;
-    const host = this.host(localNode, peerSettings, () => http.connections);
+    const connectionsMax = this.connectionsMax();
+    const host = this.host(localNode, peerSettings, () => ({ connections: http.connections, connectionsMax }));
     const reports: NodeReports = reportsOf(localNode, config, host);
-    const connectionsMax = connectionsWithin(limits.connectionsMax);
     try {
       this.access = openAccess(config.security, localNode.tokens(), { clock, meter, log });
     } catch (error) {
@@ -397,6 +402,7 @@ class Starting {
       meter,
       log,
       limits: { ...limits, connectionsMax },
+      isShortOfFiles: connectionsMax < limits.connectionsMax,
       mergers: this.mergers,
       access: this.access.access,
       certificate: this.certificate,
@@ -414,6 +420,15 @@ class Starting {
       const patienceMs = (newCluster ? 2 : 1) * limits.startSettleMs;
       localNode.start(() => this.awaitReadiness(localNode, http, node, clock.nowMs() + patienceMs));
     });
+  }
+
+  private connectionsMax(): number {
+    const wanted = this.limits.connectionsMax;
+    const possible = connectionsWithin(wanted);
+    if (possible < wanted) {
+      this.options.log.info(`${OPEN_FILES_LIMIT} allows only ${possible} connections of clients, not ${wanted}`);
+    }
+    return possible;
   }
 
   /** A peer that has the cluster log was refused for its layout. A node that has stored nothing can join again. */
@@ -436,7 +451,7 @@ class Starting {
     });
   }
 
-  private host(localNode: Node, peerSettings: PeerSettings, connections: () => number): Host {
+  private host(localNode: Node, peerSettings: PeerSettings, connections: () => ConnectionCounts): Host {
     const data = resolve(this.options.dataDir);
     const storeFile = this.storage?.file as string;
     return {
@@ -447,7 +462,7 @@ class Starting {
       describe: () => {
         const storeBytes = statSync(storeFile, { throwIfNoEntry: false })?.size;
         const memoryBytes = process.memoryUsage.rss();
-        return { pid: process.pid, data, memoryBytes, connections: connections(), storeBytes };
+        return { pid: process.pid, data, memoryBytes, ...connections(), storeBytes };
       },
       waitsFor: () => this.waitsFor(localNode),
       archive: () => this.archive?.status(),

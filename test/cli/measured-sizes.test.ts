@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import type { ClusterStatus } from "../../src/api/reports/reports.js";
-import { MEASURED_SIZES, sizeFindings } from "../../src/cli/monitoring/measured-sizes.js";
+import { MEASURED_SIZES, sizeFindings } from "../../src/server/survey/measured-sizes.js";
 import { startOneNode } from "../one-node.js";
 import { murmur } from "./harness.js";
 

@@ -105,6 +105,7 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await press("Forget token");
     await enter(scene, cluster.tokens.viewer);
     await sees("All is well.");
+    await sees("also checks the cluster file for edits that are not in effect");
     await go("keys", "visits", "home");
     await save(scene, "Change", '{"add": 1}');
     await sees(/The change has failed.*lacks the role write:visits/);

@@ -8,6 +8,8 @@ import type { SettingsReport } from "../../api/reports/settings-reports.js";
 import { NO_TTL } from "../../core/config/bucket-overrides.js";
 import type { ClusterConfig, Replication } from "../../core/config/cluster.js";
 import { type MissingCopies, missingCopiesOf } from "../../core/ring/missing-copies.js";
+import { frozenFindings } from "../../server/survey/frozen-levels.js";
+import { sizeFindings } from "../../server/survey/measured-sizes.js";
 import { type Finding, type NodeReport, type Verdict, verdictOf } from "../../server/survey/verdict.js";
 import { authority } from "../../util/network.js";
 import { durationText, inDays } from "../../util/text.js";
@@ -28,8 +30,6 @@ import { layoutText } from "../layout/layout-text.js";
 import { visible } from "../output/one-line.js";
 import { asTyped, counted, grouped, paint, print, printJson, shown, span, table } from "../output/terminal.js";
 import { editFindings, editsOf, editText } from "./file-edits.js";
-import { frozenFindings } from "./frozen-levels.js";
-import { sizeFindings } from "./measured-sizes.js";
 
 /**
  * A node that is seen as down may only be behind a network partition, so it is asked too. Mostly it is not there, so

@@ -306,7 +306,7 @@ export const CORE_LIMITS = {
     100_000,
     0,
     10_000_000,
-    "the maximum number of hints that are kept for one replica, at about 200 bytes of memory each; 0 disables hinted handoff",
+    "the maximum number of hints that are kept for one replica, each with its key and about 200 bytes in memory; 0 disables hinted handoff",
   ),
   hintBytesMax: limit(256 * MIB, 0, 64 * 1024 * MIB, "the maximum amount of disk space for the hints for one replica"),
   hintsOwedBytesMax: limit(

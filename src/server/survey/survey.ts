@@ -23,9 +23,11 @@ import { addSize, type BucketSize } from "../../core/replica/diagnostics/size-sa
 import { tryParseJson } from "../../util/exact-json.js";
 import type { Edge } from "../edge/edge.js";
 import type { ReadableMeter } from "../edge/request-sampler.js";
+import { frozenFindings } from "./frozen-levels.js";
 import { History } from "./history.js";
 import { sumHotKeys } from "./hot-keys.js";
 import { joinIndexes, ownIndexes } from "./indexes.js";
+import { sizeFindings } from "./measured-sizes.js";
 import { whyNoWrites } from "./takes-writes.js";
 import { verdictOf } from "./verdict.js";
 
@@ -69,12 +71,9 @@ export class Survey {
     const cluster = reports.cluster();
     const ring = cluster.nodes.some(({ state }) => state === "down") ? reports.ring() : undefined;
     const placements = ring && [...ring.placements, ...(ring.alsoWritten ?? [])];
-    const { findings } = verdictOf(
-      [cluster, ...vitals.filter(({ self }) => self !== cluster.self)],
-      placements,
-      [],
-      true,
-    );
+    const all = [cluster, ...vitals.filter(({ self }) => self !== cluster.self)] as const;
+    const others = [...frozenFindings([reports.settings()]), ...sizeFindings(all)];
+    const { findings } = verdictOf(all, placements, others, true);
     return { at: Math.round(wallMs()), cluster, findings, vitals, missing };
   }
 

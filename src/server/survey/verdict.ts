@@ -30,6 +30,7 @@ type Troubles =
   | "differences"
   | "missingCopies"
   | "waiting"
+  | "process"
   | "clockSkewMsMax";
 
 /** What the verdict reads of a node's `/v1/cluster`. */
@@ -61,6 +62,7 @@ export interface Finding {
     | "certificate"
     | "authority"
     | "not-ready"
+    | "connections"
     | "change"
     | "copies"
     | "settings"
@@ -133,6 +135,7 @@ export function verdictOf(
     ...refusingDisksOf(reports),
     ...slowDisksOf(reports),
     ...notReadyOf(waiting),
+    ...fullNodesOf(reports),
     ...misconfiguredOf(reports),
     ...pauseOf(reports),
     ...shelvesOf(reports),
@@ -345,6 +348,18 @@ function notReadyOf(waiting: ReadonlyMap<string, string>): Finding[] {
   const reason = ids.length === 1 ? first[1] : first.join(": ");
   const remedy = "stop no other node until `murmur health` says that all are ready";
   return [finding("warning", "not-ready", ids, `${subject(ids)} not ready (${reason}): ${remedy}`)];
+}
+
+function fullNodesOf(reports: Reports): Finding[] {
+  const isFull = ({ process }: NodeReport) =>
+    process?.connectionsMax !== undefined && process.connections >= process.connectionsMax;
+  const ids = idsOf(reports, isFull);
+  if (ids.length === 0) return [];
+  const most = grouped(reports.find(isFull)?.process?.connectionsMax ?? 0);
+  const what = `${subject(ids)} out of connections (${most} are open at ${ids[0]}), so new clients are rejected there`;
+  const remedy =
+    "find the clients that leak them, or raise the limit that the node's log names; then run `murmur status` again";
+  return [finding("error", "connections", ids, `${what}: ${remedy}`)];
 }
 
 function changeOf(reports: Reports): Finding[] {

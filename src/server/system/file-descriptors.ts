@@ -11,6 +11,9 @@ const RESERVED_FILES = 256;
 /** If the process may open only few files, this share of them is reserved. */
 const RESERVED_SHARE = 0.5;
 
+/** The limit of the process, for messages. */
+export const OPEN_FILES_LIMIT = "the limit on open files (ulimit -n, or LimitNOFILE under systemd)";
+
 /**
  * How many client connections fit into the file descriptors of this process, at most `connectionsMax`.
  *

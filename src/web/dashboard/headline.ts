@@ -35,11 +35,17 @@ const TITLES: Readonly<Record<string, (finding: Finding) => string>> = {
   authority: ({ level }) =>
     level === "error" ? "The certificate authority has expired." : "The certificate authority expires soon.",
   "not-ready": ({ nodes }) => `${are(nodes)} not ready yet.`,
+  connections: ({ nodes }) => `${are(nodes)} out of connections.`,
+  levels: () => "A bucket does not follow the cluster's settings.",
+  size: () => "The cluster is larger than any that has been measured.",
   change: () => "The layout is changing.",
   settings: () => "The nodes have different settings.",
   hints: ({ nodes }) => `${are(nodes)} catching up.`,
   versions: () => "The versions are mixed.",
 };
+
+/** Only the CLI reads the cluster file as it is now. A node knows it as it was at its start. */
+const UNCHECKED = { command: "murmur status", why: "also checks the cluster file for edits that are not in effect" };
 
 export function headlineOf({ overview, limit }: Live, nodes: readonly NodeView[]): Headline {
   const [worst] = overview.findings;
@@ -92,7 +98,8 @@ function allIsWell({ cluster, missing }: Overview, nodes: readonly NodeView[]): 
   const rate = Math.round(sumOf(now, ({ reads, writes }) => reads + writes));
   const failed = Math.round(sumOf(now, (second) => second.failed));
   const up = `${nodes.length === 1 ? "The node is" : `All ${nodes.length} nodes are`} up and ready.`;
-  if (missing.length > 0) return { level: "ok", title: `All is well, as far as ${cluster.self} knows.`, text: up };
+  if (missing.length > 0)
+    return { level: "ok", title: `All is well, as far as ${cluster.self} knows.`, text: up, ...UNCHECKED };
 
   const { typical } = latencyLines(nodes);
   const typicalMs = medianOf(typical);
@@ -103,7 +110,7 @@ function allIsWell({ cluster, missing }: Overview, nodes: readonly NodeView[]): 
     failed > 0 && `Of these, ${failed} fail.`,
     typicalMs !== null && `In the last ${span}, a request typically took ${ms(typicalMs)}.`,
   ];
-  return { level: "ok", title: "All is well.", text: sentences.filter(Boolean).join(" ") };
+  return { level: "ok", title: "All is well.", text: sentences.filter(Boolean).join(" "), ...UNCHECKED };
 }
 
 function withoutFindings(nodes: readonly NodeView[], limit: string): Headline {

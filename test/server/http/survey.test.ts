@@ -91,6 +91,25 @@ test("the first overview comes at once, with what only a peer knows of itself", 
   assert.deepEqual(missing, MISSING);
 });
 
+test("the overview has the findings of murmur status about levels, sizes and connections", async (context) => {
+  const [one, other] = await startPair(context);
+  const member = { state: "up", host: "h", http: 1, peer: 2, rack: "r", datacenter: "d", partitions: 8 } as const;
+  const status = { ...one.store.cluster(), nodes: ["n1", "n2"].map((node) => ({ ...member, node })) };
+  const process = { pid: 1, data: "data", memoryBytes: 1, connections: 128, connectionsMax: 128, storeBytes: 9e9 };
+  const frozen = [{ bucket: "old", differences: ["consistency.read ONE"], declaration: "old: {}" }];
+  const settings = { ...one.store.settings(), frozen };
+  one.store.cluster = () => status;
+  one.store.settings = () => settings;
+  other.store.cluster = () => ({ ...status, process });
+  const listener = await EventListener.open(one.server.port, "", "/v1/cluster/events");
+  context.after(() => listener.close());
+  const { findings }: Overview = await listener.next("overview");
+  assert.deepEqual(
+    findings.map(({ level, kind, nodes }) => `${level} ${kind} ${nodes}`),
+    ["error connections n2", "warning levels ", "warning size n2"],
+  );
+});
+
 test("a node keeps three minutes of its seconds, also when its clock is set back", () => {
   const meter = new PromMeter();
   const samplers: Edge["samplers"] = new Set();

@@ -4,9 +4,10 @@
 
 import type { IncomingMessage, Server } from "node:http";
 import type { Socket } from "node:net";
-import { overloaded, Problem } from "../../../api/problem.js";
+import { CONNECTIONS_ARE_OPEN, overloaded, Problem } from "../../../api/problem.js";
 import type { Log } from "../../../core/ports.js";
 import { OnceAMinute } from "../../../util/once-a-minute.js";
+import { OPEN_FILES_LIMIT } from "../../system/file-descriptors.js";
 import type { Listener } from "../../system/listener.js";
 import { dueResponse, endRaw } from "./client-connection.js";
 import type { FrameConnections } from "./frame-connection.js";
@@ -16,10 +17,16 @@ import type { HttpEdge } from "./http-edge.js";
 const SPARE_CONNECTIONS = 32;
 /** A spare connection without a request is closed after this. */
 const SPARE_IDLE_MS = 1_000;
-/** The paths that monitors request. They are served even when all connections are in use. */
-const MONITORED = /^\/(health\/|metrics(\?|$))/;
+/** The paths that monitors and `murmur status` request. They are served even when all connections are in use. */
+const MONITORED = /^\/(health\/|(metrics|v1\/cluster)(\?|$))/;
 
 export const DRAINING = new Problem("draining", "this node is stopping and did nothing; use another node");
+
+export interface ConnectionOptions {
+  readonly log: Log;
+  /** Whether the limit on open files has lowered `connectionsMax`. */
+  readonly isShortOfFiles?: boolean;
+}
 
 /**
  * When `connectionsMax` connections are open, requests on further ones are refused by a response. So a client learns
@@ -44,7 +51,7 @@ export class Connections {
     private readonly server: Server,
     private readonly ports: readonly Pick<Listener, "close">[],
     private readonly edge: HttpEdge,
-    private readonly log: Log,
+    private readonly options: ConnectionOptions,
     /** The connections that no longer speak HTTP. */
     private readonly others: readonly Pick<FrameConnections, "has" | "leave" | "destroy">[],
   ) {
@@ -61,7 +68,9 @@ export class Connections {
   refusal({ socket, url = "" }: Pick<IncomingMessage, "socket" | "url">): Problem | undefined {
     if (!this.spare.has(socket) || MONITORED.test(url)) return undefined;
     this.onRefused();
-    return overloaded(`${this.edge.limits.connectionsMax} connections are open (connectionsMax)`);
+    const { limits, node } = this.edge;
+    const limit = this.options.isShortOfFiles ? "ulimit -n" : "connectionsMax";
+    return overloaded(`${limits.connectionsMax} ${CONNECTIONS_ARE_OPEN} (${limit}), so ${node.self} takes no more`);
   }
 
   /** Whether this connection ends with its first response. */
@@ -117,8 +126,9 @@ export class Connections {
     const refused = this.refusals.count(performance.now());
     if (refused === 0) return;
     const { connectionsMax } = this.edge.limits;
-    const detail = "clients should keep and share connections, or raise connectionsMax";
-    this.log.warn(`connections are refused: ${connectionsMax} are open; ${detail}`, { refused });
+    const limit = this.options.isShortOfFiles ? OPEN_FILES_LIMIT : "connectionsMax";
+    const detail = `clients should keep and share connections, or raise ${limit}`;
+    this.options.log.warn(`connections are refused: ${connectionsMax} are open; ${detail}`, { refused });
   }
 
   private refuseIdle(): void {

@@ -1,15 +1,16 @@
 /**
- * What `murmur status` says of a cluster that is larger than any that has been measured (docs/planning.md#limits).
+ * What `murmur status` and the dashboard say of a cluster that is larger than any that has been measured
+ * (docs/planning.md#limits).
  */
 import type { ClusterStatus } from "../../api/reports/reports.js";
-import { type Finding, finding } from "../../server/survey/verdict.js";
 import { grouped } from "../../util/words.js";
+import { type Finding, finding } from "./verdict.js";
 
-type Report = Pick<ClusterStatus, "self" | "nodes" | "buckets" | "process">;
+type Report = Pick<ClusterStatus, "self" | "nodes" | "process"> & Partial<Pick<ClusterStatus, "buckets">>;
 
 export const MEASURED_SIZES: readonly { what: string; most: number; sizeIn(report: Report): number | undefined }[] = [
   { what: "nodes in its cluster", most: 100, sizeIn: ({ nodes }) => nodes.length },
-  { what: "buckets", most: 5000, sizeIn: ({ buckets }) => buckets.length },
+  { what: "buckets", most: 5000, sizeIn: ({ buckets }) => buckets?.length },
   { what: "connections of clients", most: 5000, sizeIn: ({ process }) => process?.connections },
   { what: "GB in its store", most: 8, sizeIn: ({ process }) => Math.floor((process?.storeBytes ?? 0) / 1e9) },
 ];

@@ -1,9 +1,9 @@
 /**
- * What `murmur status` says of created buckets that do not follow the cluster's consistency levels and hedging.
+ * What `murmur status` and the dashboard say of created buckets that do not follow the cluster's consistency levels and hedging.
  */
 import type { SettingsReport } from "../../api/reports/settings-reports.js";
-import { type Finding, finding } from "../../server/survey/verdict.js";
 import { list } from "../../util/words.js";
+import { type Finding, finding } from "./verdict.js";
 
 export function frozenFindings(started: readonly SettingsReport[]): Finding[] {
   const frozen = new Map(started.flatMap((report) => report.frozen.map((each) => [each.bucket, each] as const)));
