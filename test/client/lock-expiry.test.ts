@@ -20,3 +20,15 @@ test("a lock outlives the ttl of its bucket, also after a renewal", async (conte
   }
   await held.release();
 });
+
+test("the key of a lock never expires, although its client does not know of the bucket's ttl", async (context) => {
+  const node = await startOneNode("buckets: { jobs: { writes: agreed } }");
+  context.after(() => node.stop());
+  const jobs = node.db.bucket("jobs");
+  const held = await jobs.lock("leader", { ttl: "1h" });
+  assert.equal((await fetch(`${node.url}/v1/settings/jobs?ttl=1m`, { method: "PUT" })).status, 200);
+  await held.renew();
+  const { found, expiresAt } = await jobs.get("leader");
+  assert.deepEqual([found, expiresAt], [true, undefined]);
+  await held.release();
+});

@@ -1,5 +1,5 @@
 /**
- * The times of a lock's key that depend on the clocks of the nodes: how long it must be stored, and how old it is.
+ * The age of a lock's key, by the clocks of the nodes.
  */
 
 import { timeUsOf } from "../buckets/contexts.js";
@@ -9,14 +9,6 @@ import type { Abort } from "../types/options.js";
 
 /** The default `clockSkewMsMax` of the nodes. */
 const CLOCK_SKEW_MS_MAX = 10_000;
-
-/**
- * The ttl for the key of a lock, if that of its bucket could delete it while it is held.
- */
-export function ttlOfLockKey(leaseMs: number, bucketTtlMs: number | undefined): number | undefined {
-  const neededMs = Math.ceil(leaseMs) + CLOCK_SKEW_MS_MAX;
-  return (bucketTtlMs ?? neededMs) < neededMs ? neededMs : undefined;
-}
 
 /**
  * For how long a version has certainly been there. The clock is asked again: one that was read earlier may have been
