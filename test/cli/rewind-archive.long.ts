@@ -59,6 +59,9 @@ before(async () => {
   await write("halves", ["k"], TYPES.profiles[1]);
   for (const bucket of ["gone", "goneLater", "sessions"]) await write(bucket, ["k"], text("good"));
   for (const bucket of ["busyKeys", "busyCells --type row"]) await murmur(`bucket create ${bucket} --feed`);
+  await murmur("bucket create converted");
+  await write("converted", ["damaged", "deleted", "late"], text("good"));
+  await murmur("put converted untouched good --ttl 1h");
   db = new MurmurClient({ nodes: cluster.urls, timeoutMs: 60_000 });
   for (const [bucket, cell] of Object.entries(BUSY))
     await write(bucket, ["bad", "badPut", "badRemoved", "gone", "gonePut"], { ...cell, ...text("good") });
@@ -76,6 +79,9 @@ before(async () => {
     for (const key of ["gone", "gonePut"]) await remove(bucket, key);
   }
   await murmur("bucket drop gone --yes");
+  await murmur("delete converted deleted");
+  await db.alterBucket("converted", { writes: "agreed" });
+  await write("converted", ["damaged", "added"], text("bad"));
   await murmur("bucket set sessions --ttl 2h");
   for (const TableName of ["Whole", "Limited"]) {
     for (const at of [1, 2, 9]) await dynamodb("PutItem", { TableName, Item: itemOf(at, 0) });
@@ -103,7 +109,10 @@ describe("rewinds of one mistake", { concurrency: true }, () => {
   for (const [bucket, [, , , later]] of Object.entries(TYPES)) {
     test(`--until and its undo spare the later writes to ${bucket}`, async () => {
       const damaged = await exported(bucket);
-      const rewind = await attempt(`bucket rewind ${bucket} ${period} --yes --json`);
+      const stopped = bucket === "users" || bucket === "accounts" ? "" : " --writers-stopped";
+      if (stopped !== "") await refused(`bucket rewind ${bucket} ${period} --yes`, /add --writers-stopped/);
+      assert.deepEqual(await exported(bucket), damaged);
+      const rewind = await attempt(`bucket rewind ${bucket} ${period} --yes --json${stopped}`);
       const { undo, ...report } = JSON.parse(rewind.stdout);
       const left = [{ bucket, key: "rewritten" }];
       assert.deepEqual(
@@ -126,7 +135,8 @@ describe("rewinds of one mistake", { concurrency: true }, () => {
       assert.equal(JSON.parse((await attempt(`${again} --yes --json`)).stdout).left.length, 2);
       assert.deepEqual(await exported(bucket), written);
 
-      const undone = await attempt(`${undo.replace("murmur ", "")} --yes --json`);
+      assert.doesNotMatch(undo, /--writers-stopped/);
+      const undone = await attempt(`${undo.replace("murmur ", "")} --yes --json${stopped}`);
       assert.deepEqual(JSON.parse(undone.stdout).left, [{ bucket, key: "damaged" }], undone.stderr);
       const reverted = /"(deleted|added)"/;
       assert.deepEqual(await exported(bucket), [...matching(damaged, reverted), ...others(written, reverted)].sort());
@@ -136,7 +146,7 @@ describe("rewinds of one mistake", { concurrency: true }, () => {
   test("a half corrected map is finished by a resumed run, and only by that", async () => {
     await write("halves", ["k"], { op: { remove: ["n"] } });
     assert.match((await murmur(`bucket rewind halves ${period} --dry-run`)).stdout, /^leave k: /);
-    await murmur(`bucket rewind halves ${period} --resume --no-undo --yes`);
+    await murmur(`bucket rewind halves ${period} --resume --no-undo --yes --writers-stopped`);
     assert.deepEqual(JSON.parse((await murmur("get halves k")).stdout), { value: { n: 3 } });
   });
 
@@ -168,6 +178,18 @@ describe("rewinds of one mistake", { concurrency: true }, () => {
     assert.match((await murmur("get gone k")).stdout, /good/);
     await murmur("bucket drop goneLater --yes");
     await refused(`bucket rewind goneLater ${period} --yes`, /goneLater was dropped after the end of the mistake/);
+  });
+
+  test("the period may contain a conversion to agreed writes, which changes no record", async () => {
+    await write("converted", ["late"], text("later"));
+    const damaged = await exported("converted");
+    const { undo, ...report } = JSON.parse((await murmur(`bucket rewind converted ${period} --yes --json`)).stdout);
+    assert.deepEqual([report.create, report.update, report.delete, report.equal], [1, 1, 1, 2]);
+    const values = (await exported("converted")).map((line) => JSON.parse(line)).map(({ key, value }) => [key, value]);
+    const expected = { damaged: "good", deleted: "good", late: "later", untouched: "good" };
+    assert.deepEqual(Object.fromEntries(values), expected);
+    await murmur(`${undo.replace("murmur ", "")} --yes --no-undo`);
+    assert.deepEqual(await exported("converted"), damaged);
   });
 
   test("a setting that was added since is named", async () => {
@@ -217,18 +239,19 @@ describe("rewinds of one mistake", { concurrency: true }, () => {
   test("--until leaves an item that was written since", async () => {
     await dynamodb("PutItem", { TableName: "Limited", Item: itemOf(2, 55) });
     const damaged = await items("Limited");
-    const { code, stdout, stderr } = await attempt(`bucket rewind Limited ${period} --yes --json`);
+    await refused(`bucket rewind Limited ${period} --yes`, /attribute .* may be lost.*add --writers-stopped/);
+    const { code, stdout, stderr } = await attempt(`bucket rewind Limited ${period} --yes --json --writers-stopped`);
     assert.equal(code, 1, stderr);
     assert.match(stderr, /^ada 2: left/m);
     assert.deepEqual(JSON.parse(stdout).left, [{ table: "Limited", key: { id: { S: "ada" }, at: { N: "2" } } }]);
     assert.deepEqual(await items("Limited"), goodItems.with(1, JSON.stringify(itemOf(2, 55))));
-    await murmur(`${JSON.parse(stdout).undo.replace("murmur ", "")} --yes`);
+    await murmur(`${JSON.parse(stdout).undo.replace("murmur ", "")} --yes --writers-stopped`);
     assert.deepEqual(await items("Limited"), damaged);
   });
 
   test("a dropped table comes back with its index and its time to live", async () => {
     assert.ok(log.some((line) => /table was dropped.*Dropped/.test(line)));
-    await murmur(`bucket rewind Dropped ${period} --yes`);
+    await murmur(`bucket rewind Dropped ${period} --yes --writers-stopped`);
     assert.deepEqual(await items("Dropped"), goodItems);
     const { stderr } = await murmur(`bucket rewind Dropped ${asOf} --dry-run`);
     assert.doesNotMatch(stderr, /differ/);

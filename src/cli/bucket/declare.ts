@@ -91,6 +91,10 @@ function addRewind(bucket: Command, onExit: OnExit): void {
       ).conflicts("until"),
     )
     .option("--resume", "with --until or --revert: also finish the records that an interrupted run has half corrected")
+    .option(
+      "--writers-stopped",
+      "with --until or --revert: nothing writes to the bucket now; all types but registers need this",
+    )
     .addOption(ARCHIVE())
     .addOption(SOURCE())
     .option("--force", "restore what is available, even if the backup or the archive has a gap")

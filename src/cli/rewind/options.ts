@@ -20,6 +20,7 @@ export interface RewindOptions extends ClusterOptions, PastOptions {
   readonly into?: string | undefined;
   readonly prefix?: string | undefined;
   readonly resume?: boolean | undefined;
+  readonly writersStopped?: boolean | undefined;
   readonly dryRun?: boolean;
   readonly undo: boolean;
   readonly yes?: boolean;
@@ -49,8 +50,9 @@ export function checkOptions(name: string, options: RewindOptions): void {
 /** The command asks its question again, so it has no `--yes`. */
 export function rewindCommand(name: string, options: RewindOptions): string {
   const { fromBackup, asOf, at, until, revert, into, force, resume, undo, archive, source } = options;
-  const { prefix, consistency, config, node, tokenFile, ca } = options;
+  const { writersStopped, prefix, consistency, config, node, tokenFile, ca } = options;
   const past = { "from-backup": fromBackup, "as-of": asOf, at, until, revert };
   const others = { archive, source, prefix, consistency, config, node, "token-file": tokenFile, ca };
-  return commandLine("bucket rewind", [name], { ...past, into, force, resume, "no-undo": !undo, ...others });
+  const flags = { force, resume, "writers-stopped": writersStopped, "no-undo": !undo };
+  return commandLine("bucket rewind", [name], { ...past, into, ...flags, ...others });
 }

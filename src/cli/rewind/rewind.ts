@@ -19,6 +19,7 @@ import { Past } from "./past.js";
 import { bucketTarget, type Target, tableTarget } from "./target.js";
 import { Undo } from "./undo.js";
 import { addressText, bytesOfRecord, differing, inBatches, type OnSpared, type PastRecord, walkOf } from "./walk.js";
+import { riskOfWriters } from "./writers.js";
 
 const BATCH_READS = 1000;
 /** The writes of an agreed bucket take long, and all those of a batch must meet one deadline. */
@@ -77,6 +78,7 @@ class Rewind {
     this.saySummary();
     const isDone = differences?.length === 0 && target.live !== undefined;
     if (options.dryRun || isDone) return this.end("nothing was changed");
+    this.requireStoppedWriters();
 
     const same = { ...options, ...past.times };
     const undo = this.needsUndo()
@@ -169,18 +171,16 @@ class Rewind {
     const { asOf, until } = past.times;
     if (until !== undefined) say(`all writes between ${asOf} and ${until} are undone, the good ones too`);
     say("a transaction may be split, because each record is corrected or left by itself");
-    say(this.riskOfWriters());
+    const { mayLose, sentence } = riskOfWriters(past, this.target);
+    say(mayLose ? `${sentence}, so the writers must be stopped (--writers-stopped)` : sentence);
   }
 
-  private riskOfWriters(): string {
-    const moment = "in the moment between the read and the correction of";
-    if (this.past.table !== undefined) return `an attribute that is added ${moment} its item may be lost`;
-    const isAgreed =
-      (this.target.live?.settings.writes ?? (this.past.source.bucket.kind.isAgreed && "agreed")) === "agreed";
-    if (isAgreed) return "writers lose nothing meanwhile, because each correction names the version that it replaces";
-    if (this.target.live?.doStampsDecide && !this.target.hasClientStamps)
-      return "writes that come meanwhile stay, but a delete with a context, or Redis' EXPIRE, affects only the value that it has read";
-    return `a write ${moment} its record may be lost`;
+  private requireStoppedWriters(): void {
+    const { options, past, target } = this;
+    const { mayLose, sentence } = riskOfWriters(past, target);
+    if (!past.isLimited || !mayLose || options.writersStopped) return;
+    const remedy = `stop the writers of ${target.name}, and then add --writers-stopped`;
+    throw failure(`nothing was changed, because ${sentence}: ${remedy}`);
   }
 
   /** Nothing is at risk in a bucket without values, or in a copy that is only completed. */

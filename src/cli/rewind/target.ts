@@ -65,7 +65,7 @@ export async function bucketTarget(
       await runCommands(commands);
       return new LiveBucket(cluster, await askJson(cluster, "/v1/cluster"), name, options);
     };
-    return { name, live: undefined, changedSettings: [], open };
+    return { name, live: undefined, changedSettings: [], hasClientStamps: "clientStamps" in past.settings, open };
   }
 
   const [type, pastType] = [live.settings, bucket.kind].map(({ type, cells }) => (cells ? `row of ${cells}` : type));

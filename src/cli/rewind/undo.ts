@@ -20,7 +20,10 @@ const FRESH_MS = 15 * 60_000;
 const NO_UNDO = "(--no-undo does without)";
 
 export class Undo {
-  /** What each undo takes over from its rewind. It takes neither `--force` nor the folders of another cluster. */
+  /**
+   * What each undo takes over from its rewind. It takes neither `--force` nor the folders of another cluster. Nor does it
+   * take `--writers-stopped`, because the writers may be running again by then.
+   */
   private readonly inherited: RewindOptions;
   private readonly fresh: PastOptions | undefined;
 
@@ -33,7 +36,8 @@ export class Undo {
     /** The command of the rewind itself. */
     private readonly again: string,
   ) {
-    const { fromBackup, archive, source, at, asOf, until, revert, into, force, resume, ...others } = options;
+    const { fromBackup, archive, source, at, asOf, until, revert, into, force, resume, writersStopped, ...others } =
+      options;
     const named = { ...others, fromBackup, archive, source };
     const isOfOriginal = !this.isWrittenByCluster(named) && this.isWrittenByCluster(others);
     this.inherited = past.otherCluster(status) === undefined && !isOfOriginal ? named : others;

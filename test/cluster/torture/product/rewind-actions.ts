@@ -133,7 +133,9 @@ async function rewindLimited(operator: Operator, words: string[], mistake: Mista
   const deletes = corrected.map((scope) => ({ scope }));
   const items = corrected.flatMap((record) => mistake.wanted.get(record) ?? []);
   await replace(bucket.model, deletes, items, async () => {
-    said = await orderRewind(operator, words, async () => {
+    // In the other kinds, `writeBeside` writes none of the records that are corrected.
+    const stopped = SPARING_KINDS.includes(kindOf(bucket.settings)) ? [] : ["--writers-stopped"];
+    said = await orderRewind(operator, [...words, ...stopped], async () => {
       raced.push(...(await writeBeside(operator, mistake, corrected)));
     });
   });
