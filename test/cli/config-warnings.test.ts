@@ -30,6 +30,13 @@ test("reads that may miss the latest write are told, each pair of levels once", 
   assert.match(one.join("\n"), /^buckets\.logs: reads at QUORUM and writes at ANY of 3 replicas: [^\n]+$/);
 });
 
+test("counters, sets and maps that the ttl of the defaults does not reach are named", () => {
+  const buckets = "buckets: { a: { type: counter }, b: { type: row, cells: map }, c: { type: set, ttl: 1h } }";
+  assert.deepEqual(warnings([""], buckets), []);
+  const told = warnings([""], `defaults: { ttl: 1s }\n${buckets}`);
+  assert.match(told.join("\n"), /^buckets\.a, buckets\.b: the ttl of the defaults [^\n]+ do not expire[^\n]+$/);
+});
+
 test("racks that all nodes share are told, and a QUORUM that one node can stop", () => {
   assert.match(warnings(["a", "a", "b"]).join("\n"), /^nodes: 3 replicas have only 2 racks \(dc1\/a, dc1\/b\)[^\n]+$/);
   assert.match(warnings(["a", "a", "a"]).join("\n"), /^nodes: n1, n2, n3 are all in the rack dc1\/a, [^\n]+$/);

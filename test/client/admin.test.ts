@@ -76,7 +76,7 @@ test("a dropped bucket comes back with another type, and without its overrides",
 test("a change that cannot be made is refused as a whole", async () => {
   const listed = await node.db.listBuckets();
   const refusals: [bucket: string, options: unknown, message: RegExp][] = [
-    ["hits", { ttl: "1h", hedge: "never" }, /ttl: expected a bucket of type register or siblings/],
+    ["hits", { ttl: "soon", hedge: "never" }, /ttl: expected a duration/],
     ["hits", { consistency: "TWO" }, /expected at most 1/],
     ["hits", { hedge: { budgetPercent: 101 } }, /from 0 to 100/],
     ["hits", { consistency: { raed: "ONE" } }, /did you mean read/],

@@ -1,6 +1,7 @@
 /** A changed cluster file must not change the type or the replication of a bucket with rows. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { withOverrides } from "../../src/core/config/bucket-overrides.js";
 import type { BucketConfig } from "../../src/core/config/cluster.js";
 import { EMPTY_CONTEXT } from "../../src/core/crdt/causal-context.js";
 import { definitionsOf } from "../../src/core/node/bucket-definitions.js";
@@ -37,6 +38,18 @@ function checked(
   const notes = storedBuckets(cluster.storage("n1"));
   return [...definitionsOf(changed, { ...layout, placements }, undefined, notes).misconfigured.values()][0];
 }
+
+test("a ttl that was meant for registers never reaches counters", () => {
+  const cluster = filled();
+  const { config, layout } = cluster;
+  const file = { ...config, defaults: { ...config.defaults, ttlMs: 1000 } };
+  const notes = [...storedBuckets(cluster.storage("n1"))].map((note) => ({ ...note, type: "counter" }));
+  const stored = definitionsOf(file, layout, undefined, notes).all.get("users")?.settings as BucketConfig;
+  assert.deepEqual([stored.type, stored.ttlMs], ["counter", undefined]);
+
+  assert.equal(withOverrides(stored, { ttl: 1000 }).ttlMs, undefined);
+  assert.equal(withOverrides(stored, { ttl: 1000, isTtlOfChanges: true }).ttlMs, 1000);
+});
 
 test("a bucket with rows keeps its type and its replication, whether the file names it or not", () => {
   const cluster = filled();

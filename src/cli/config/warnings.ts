@@ -2,6 +2,7 @@
  * The warnings of `murmur config check`, about settings that are valid but rarely intended.
  */
 
+import { takesChanges } from "../../core/config/bucket-overrides.js";
 import {
   type BucketConfig,
   type ClusterConfig,
@@ -38,6 +39,7 @@ export function warningsOf(config: ClusterConfig): ConfigWarning[] {
     warn(key, missingLocalReplicas(bucket, nodeCounts));
     warn(key, staleReads(bucket, groups));
     warn(key, pairOfReplicas(bucket, groups));
+    warn(key, unreachedByDefaultTtl(bucket, config.defaults));
   }
   for (const sentence of new Set([...rackWarningsOf(layoutSpecOf(config)), ...sharedHosts(config)]))
     warn("nodes", sentence);
@@ -87,6 +89,11 @@ function pairOfReplicas({ consistency, replication }: BucketConfig, groups: read
   const level = [consistency.read, consistency.write].find(isPair);
   if (level === undefined) return undefined;
   return `${level} of 2 replicas is both of them, so it fails while one node is down; with three nodes and replication 3 it goes on`;
+}
+
+function unreachedByDefaultTtl(bucket: BucketConfig, defaults: BucketConfig): string | undefined {
+  if (defaults.ttlMs === undefined || bucket.ttlMs !== undefined || !takesChanges(bucket)) return undefined;
+  return "the ttl of the defaults is only for buckets that the file does not name, so these counters, sets or maps do not expire; if they should, give their bucket a ttl of its own";
 }
 
 /** Nodes of one host fail together, but only racks keep replicas apart. On loopback all are one host on purpose. */

@@ -17,6 +17,8 @@ export interface BucketOverrides {
   readonly hedgeBudget?: number;
   /** The lifetime of values in milliseconds, or null if they never expire. */
   readonly ttl?: number | null;
+  /** Whether `ttl` was set while the bucket held counters, sets or maps. */
+  readonly isTtlOfChanges?: true;
 }
 
 export const CHANGEABLE = ["read", "write", "hedge", "hedgeBudget", "ttl"] as const;
@@ -26,17 +28,25 @@ export type Changeable = (typeof CHANGEABLE)[number];
 export const NO_TTL = "none";
 
 /** The values that a bucket has in the settings which can be overridden. */
-export function changeableOf({ consistency, hedge, ttlMs }: BucketConfig): Required<BucketOverrides> {
+export function changeableOf({ consistency, hedge, ttlMs }: BucketConfig): Required<Pick<BucketOverrides, Changeable>> {
   return { ...consistency, hedge: hedge.after, hedgeBudget: hedge.budgetPercent, ttl: ttlMs ?? null };
 }
 
-/** The overrides that a bucket can obey. A cluster file may give an empty bucket another type after they were set. */
-export function fittingOverrides(
-  { type, cells, isAgreed }: BucketConfig,
-  overrides: BucketOverrides = {},
-): BucketOverrides {
-  const fits = (name: string): boolean =>
-    name === "ttl" ? ["register", "siblings"].includes(cells ?? type) : !isAgreed || name.startsWith("hedge");
+/** Whether a bucket or its cells hold counters, sets or maps, which are changed and never replaced as a whole. */
+export function takesChanges({ type, cells = type }: Pick<BucketConfig, "type" | "cells">): boolean {
+  return cells === "counter" || cells === "set" || cells === "map";
+}
+
+/**
+ * The overrides that a bucket can obey. A cluster file may give an empty bucket another type after they were set, and a
+ * `ttl` that was meant for registers must not delete counters.
+ */
+export function fittingOverrides(bucket: BucketConfig, overrides: BucketOverrides = {}): BucketOverrides {
+  const takesTtl = bucket.type !== "redis" && takesChanges(bucket) === (overrides.isTtlOfChanges === true);
+  const fits = (name: string): boolean => {
+    if (name === "ttl" || name === "isTtlOfChanges") return takesTtl && "ttl" in overrides;
+    return !bucket.isAgreed || name.startsWith("hedge");
+  };
   return Object.fromEntries(Object.entries(overrides).filter(([name]) => fits(name)));
 }
 

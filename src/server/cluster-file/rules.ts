@@ -9,7 +9,7 @@ import { isIP } from "node:net";
 import { EXACT_BUCKET, EXACT_LINE, REDIS_BUCKET, type Replication } from "../../core/config/cluster.js";
 import { indexesFault } from "../../core/config/index-definition.js";
 import { LIMITS } from "../../core/config/limits.js";
-import { latticeNamed, ROW } from "../../core/crdt/registry.js";
+import { ROW } from "../../core/crdt/registry.js";
 import { PLACEMENTS_MAX } from "../../core/ring/layout.js";
 import { replicationText } from "../../core/ring/ring.js";
 import { foreignSetting } from "../../util/foreign-settings.js";
@@ -257,10 +257,10 @@ function checkUse(bucket: BucketDraft, path: Path, refuse: Refuse): void {
   if (cells !== undefined && type !== ROW) expect("cells", ROW);
   if (clientStamps === true && type !== "register") expect("clientStamps", "register");
   if (merge !== undefined && type !== "siblings") expect("merge", "siblings");
-  // Counters, sets and maps change in parts, so only registers and siblings can expire.
-  const takesPut = latticeNamed(type === ROW ? (cells ?? "register") : type)?.accepts("put") !== false;
-  // Keys of the type redis have their own expiry.
-  if (ttl !== undefined && (!takesPut || type === "redis")) expect("ttl", "register or siblings");
+  if (ttl !== undefined && type === "redis") {
+    const others = "buckets of all other types take a ttl";
+    refuse([...path, "ttl"], `keys of the type redis expire one by one, with EXPIRE, and ${others}; remove the line`);
+  }
 }
 
 /** A bucket that the file does not name may be made later, by `murmur bucket create`. */

@@ -228,8 +228,8 @@ const bucket = section("a map such as { type: register }", {
   ttl: ttl
     .optional()
     .describe(
-      "The time to live of values that are written without one, up to `ttlMsMax`. Only for values or cells of type " +
-        "`register` or `siblings`. Default: none: values do not expire.",
+      "The time to live of values that are written without one, up to `ttlMsMax`. For a counter, a set or a map " +
+        "it slides with each change. Not for the type `redis`. Default: none: values do not expire.",
     ),
   merge: text("the path of a JavaScript module")
     .optional()

@@ -106,8 +106,8 @@ const BEHIND: readonly (readonly [lines: string, ...mistakes: string[]])[] = [
     "6:74: buckets.b.clientStamps: expected true or false, found 1",
   ],
   [
-    "buckets: { a: { type: counter, ttl: 5m }, b: { type: siblings, ttl: 5m } }",
-    "6:37: buckets.a.ttl: expected a bucket of type register or siblings, found counter; remove the line",
+    "buckets: { a: { type: redis, ttl: 5m }, b: { type: counter, ttl: 5m }, c: { type: row, cells: set, ttl: 5m } }",
+    "6:35: buckets.a.ttl: keys of the type redis expire one by one, with EXPIRE, and buckets of all other types take a ttl; remove the line",
   ],
   [
     "buckets: { a: { merge: ./none.js }, b: { type: siblings, merge: ./none.js }, c: { merge: [] } }",
