@@ -131,7 +131,7 @@ class Users {
   }
 }
 
-function isLevel(way: Way): boolean {
+function isLevel(way: Way): way is "ONE" | "QUORUM" {
   return way === "ONE" || way === "QUORUM";
 }
 

@@ -93,6 +93,7 @@ import type {
   TypedResult,
 } from "./types/batch-types.js";
 import type { Bucket } from "./types/bucket-types.js";
+import type { SpeltLevels } from "./types/level-spelling.js";
 import type {
   BucketOptions,
   CallOptions,
@@ -273,7 +274,7 @@ const CHECK_INTERVAL_MS = 20;
  *
  *     const db = new MurmurClient({ nodes: ['http://127.0.0.1:8101'] })
  */
-export class MurmurClient {
+export class MurmurClient<DefaultLevel extends string = string> {
   private readonly shared: ClientDeps;
   private readonly begun: ClientDeps;
   private readonly coalesceMs: number;
@@ -290,9 +291,12 @@ export class MurmurClient {
    *
    *     const db = new MurmurClient(process.env.DB_URL, { timeoutMs: 500 })
    */
-  constructor(urls: string | { readonly href: string } | undefined, others?: Omit<MurmurClientOptions, "nodes">);
+  constructor(
+    urls: string | { readonly href: string } | undefined,
+    others?: Omit<MurmurClientOptions, "nodes"> & SpeltLevels<DefaultLevel>,
+  );
   // This overload comes last, because `ConstructorParameters` sees only that one.
-  constructor(options: MurmurClientOptions, world?: ClientWorld);
+  constructor(options: MurmurClientOptions & SpeltLevels<DefaultLevel>, world?: ClientWorld);
   constructor(first: unknown, second?: object) {
     const { options, world = REAL_WORLD } = constructorArgumentsOf(first, second);
     checkOptions("MurmurClient", options);
@@ -359,8 +363,14 @@ export class MurmurClient {
    *     const orders = db.bucket<Order>('orders')
    *     const products = db.bucket('products', { schema: z.object({ price: z.number() }) })
    */
-  bucket<Value, Input = Value>(name: string, options: SchemaOptions<Value, Input>): Bucket<Value, Input>;
-  bucket<Value = unknown, Input = Value>(name: string, options?: BucketOptions): Bucket<Value, Input>;
+  bucket<Value, Input = Value, Level extends string = string>(
+    name: string,
+    options: SchemaOptions<Value, Input> & SpeltLevels<Level>,
+  ): Bucket<Value, Input>;
+  bucket<Value = unknown, Input = Value, Level extends string = string>(
+    name: string,
+    options?: BucketOptions & SpeltLevels<Level>,
+  ): Bucket<Value, Input>;
   bucket(name: string, options: Partial<SchemaOptions> = {}): Bucket {
     try {
       return this.bucketOf(name, options);
@@ -390,8 +400,11 @@ export class MurmurClient {
    *     await session.bucket('users').put('ada', { name: 'Ada' })
    *     const cookie = session.cookie()
    */
-  session(token: SessionTokens, options: SessionOptions & { readonly remember: "writes" }): WritesSession;
-  session(token?: SessionTokens, options?: SessionOptions): Session;
+  session<Level extends string = string>(
+    token: SessionTokens,
+    options: SessionOptions & { readonly remember: "writes" } & SpeltLevels<Level>,
+  ): WritesSession;
+  session<Level extends string = string>(token?: SessionTokens, options?: SessionOptions & SpeltLevels<Level>): Session;
   session(token?: SessionTokens, options: SessionOptions = {}): Session {
     try {
       return new ClientSession(this.shared, token, options);
@@ -419,7 +432,10 @@ export class MurmurClient {
    *
    *     await db.createBucket('users', { writes: 'agreed', indexes: { byEmail: ['email'] } })
    */
-  createBucket(name: string, options: CreateBucketOptions = {}): Promise<AdminResult> {
+  createBucket<Level extends string = string>(
+    name: string,
+    options: CreateBucketOptions & SpeltLevels<Level> = {},
+  ): Promise<AdminResult> {
     return this.asOneCall("createBucket", name, (deps) => createBucket(deps, name, options));
   }
 
@@ -435,7 +451,10 @@ export class MurmurClient {
    *     await db.alterBucket('sessions', { reset: ['ttl'] })
    *     await db.alterBucket('users', { writes: 'agreed' })
    */
-  alterBucket(name: string, options: AlterBucketOptions): Promise<AdminResult> {
+  alterBucket<Level extends string = string>(
+    name: string,
+    options: AlterBucketOptions & SpeltLevels<Level>,
+  ): Promise<AdminResult> {
     return this.asOneCall("alterBucket", name, (deps) => alterBucket(deps, name, options));
   }
 
@@ -477,31 +496,61 @@ export class MurmurClient {
    *       writes: [{ bucket: 'users', key: 'eve', value: { name: 'Eve' } }],
    *     })
    */
-  batch<Value = unknown, _Read extends Buckets = AnyBuckets, _Written extends Buckets = AnyBuckets>(
-    items: Single<BatchOptions>,
-    options?: BatchSettings,
+  batch<
+    Value = unknown,
+    _Read extends Buckets = AnyBuckets,
+    _Written extends Buckets = AnyBuckets,
+    Level extends string = string,
+  >(
+    items: Single<BatchOptions> & SpeltLevels<Level>,
+    options?: BatchSettings & SpeltLevels<Level>,
   ): Promise<SingleBatchResult<Value>>;
-  batch<Value = unknown, _Read extends Buckets = AnyBuckets, _Written extends Buckets = AnyBuckets>(
-    items: BatchOptions,
-    options: Single<BatchSettings>,
+  batch<
+    Value = unknown,
+    _Read extends Buckets = AnyBuckets,
+    _Written extends Buckets = AnyBuckets,
+    Level extends string = string,
+  >(
+    items: BatchOptions & SpeltLevels<Level>,
+    options: Single<BatchSettings> & SpeltLevels<Level>,
   ): Promise<SingleBatchResult<Value>>;
-  batch<Value = unknown, _Read extends Buckets = AnyBuckets, _Written extends Buckets = AnyBuckets>(
-    items: BatchOptions,
-    options?: BatchSettings,
+  batch<
+    Value = unknown,
+    _Read extends Buckets = AnyBuckets,
+    _Written extends Buckets = AnyBuckets,
+    Level extends string = string,
+  >(
+    items: BatchOptions & SpeltLevels<Level>,
+    options?: BatchSettings & SpeltLevels<Level>,
   ): Promise<BatchResult<Value>>;
   // Items that only name their buckets meet the signatures above, as in earlier releases. All have the same type
   // parameters, for the reason that bucket-types.ts gives.
-  batch<Value = unknown, Read extends Buckets = AnyBuckets, Written extends Buckets = AnyBuckets>(
-    items: Single<TypedBatch<Read, Written>>,
-    options?: BatchSettings,
+  batch<
+    Value = unknown,
+    Read extends Buckets = AnyBuckets,
+    Written extends Buckets = AnyBuckets,
+    Level extends string = string,
+  >(
+    items: Single<TypedBatch<Read, Written>> & SpeltLevels<Level>,
+    options?: BatchSettings & SpeltLevels<Level>,
   ): Promise<TypedResult<SingleBatchResult<Value>, Read, true>>;
-  batch<Value = unknown, Read extends Buckets = AnyBuckets, Written extends Buckets = AnyBuckets>(
-    items: TypedBatch<Read, Written>,
-    options: Single<BatchSettings>,
+  batch<
+    Value = unknown,
+    Read extends Buckets = AnyBuckets,
+    Written extends Buckets = AnyBuckets,
+    Level extends string = string,
+  >(
+    items: TypedBatch<Read, Written> & SpeltLevels<Level>,
+    options: Single<BatchSettings> & SpeltLevels<Level>,
   ): Promise<TypedResult<SingleBatchResult<Value>, Read, true>>;
-  batch<Value = unknown, Read extends Buckets = AnyBuckets, Written extends Buckets = AnyBuckets>(
-    items: TypedBatch<Read, Written>,
-    options?: BatchSettings,
+  batch<
+    Value = unknown,
+    Read extends Buckets = AnyBuckets,
+    Written extends Buckets = AnyBuckets,
+    Level extends string = string,
+  >(
+    items: TypedBatch<Read, Written> & SpeltLevels<Level>,
+    options?: BatchSettings & SpeltLevels<Level>,
   ): Promise<TypedResult<BatchResult<Value>, Read>>;
   async batch(items: object, options?: BatchSettings): Promise<BatchResult> {
     const result = await this.asOneCall("batch", items, (deps) =>

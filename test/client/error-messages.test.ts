@@ -287,7 +287,7 @@ test("a web server is said to be no node", async (context) => {
 
 test("the client takes URLs, and shows no secret of a wrong one", async (context) => {
   for (const urls of [node.url, `${node.url}, ${node.url}/,`, new URL(node.url)]) {
-    const db = new MurmurClient(urls, { w: "QOURUM", timeoutMs: 30_000 });
+    const db = new MurmurClient(urls, { w: "QOURUM" as string, timeoutMs: 30_000 });
     context.after(() => db.close());
     assert.equal(await db.bucket("users").exists("nobody"), false);
     await assert.rejects(db.bucket("users").put("nobody", 1), /QOURUM/);

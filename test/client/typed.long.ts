@@ -14,9 +14,9 @@ function compile(flags: string, ...programs: string[]): void {
 }
 
 test("typed buckets accept right values and refuse wrong ones, and programs for the previous release compile", () => {
-  compile("--strict --noUncheckedIndexedAccess --exactOptionalPropertyTypes", "typed", "released");
+  compile("--strict --noUncheckedIndexedAccess --exactOptionalPropertyTypes", "typed", "levels", "released");
 });
 
 test("programs for the previous release also compile without strict checks", () => {
-  compile("--strict false", "released");
+  compile("--strict false", "levels", "released");
 });

@@ -43,6 +43,9 @@ const PLAIN_FORMS: readonly (readonly [RegExp, string])[] = [
   [/\{ \[Name in keyof ClientLimits\].*\}/g, "Record<string, number>"],
 ];
 
+/** This part of a parameter has no options of its own. */
+const SPELLING = / & SpeltLevels<\w+>/g;
+
 /** The last parameter of a method, if that has its options. */
 const OPTIONS = /(?<=\boptions\??): (\w+(?:<[^()]*>)?(?: & Paged)?)/;
 
@@ -117,7 +120,9 @@ class ClientPage {
 
   /** Overloads only narrow the types, so the section shows one signature, with the options of all. */
   private method(heading: string, overloads: readonly Member[]): string[] {
-    const general = overloads.map(({ code }) => code).filter((code) => !/\b(Single|Typed\w+)</.test(code));
+    const general = overloads
+      .map(({ code }) => code.replaceAll(SPELLING, ""))
+      .filter((code) => !/\b(Single|Typed\w+)</.test(code));
     const code = general.find((each) => /options\?|^constructor\(options/.test(each)) ?? general[0] ?? "";
     const signature = heading + plain(code.replace(/^\w+(<.*?>(?=\())?/, "").replace(OPTIONS, ""));
     // The items of a batch may stand in one object with its options.

@@ -9,7 +9,7 @@ type Level = string | number;
 
 export interface ReplicatedBucket {
   /** The number of replicas of a key, or a number for each datacenter. */
-  readonly replication: unknown;
+  readonly replication?: unknown;
   readonly writes?: string | undefined;
   readonly consistency?: BucketLevels | undefined;
 }

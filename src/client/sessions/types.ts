@@ -3,6 +3,7 @@
  */
 
 import type { Bucket } from "../types/bucket-types.js";
+import type { SpeltLevels } from "../types/level-spelling.js";
 import type { LevelOptions, SchemaOptions } from "../types/options.js";
 
 /** The calls of a bucket that a session covers: those about one key or cell. */
@@ -70,11 +71,14 @@ export interface SessionOptions extends LevelOptions {
 /** A series of calls that read their own writes, and never see an older state of a key than before. */
 export interface Session {
   /** Returns a bucket whose calls belong to this session. It takes a type or a schema, as `db.bucket` does. */
-  bucket<Value, Input = Value>(
+  bucket<Value, Input = Value, Level extends string = string>(
     name: string,
-    options: Omit<SchemaOptions<Value, Input>, "coalesceMs">,
+    options: Omit<SchemaOptions<Value, Input>, "coalesceMs"> & SpeltLevels<Level>,
   ): SessionBucket<Value, Input>;
-  bucket<Value = unknown, Input = Value>(name: string, options?: LevelOptions): SessionBucket<Value, Input>;
+  bucket<Value = unknown, Input = Value, Level extends string = string>(
+    name: string,
+    options?: LevelOptions & SpeltLevels<Level>,
+  ): SessionBucket<Value, Input>;
   /**
    * Returns what the finished calls have seen, for `db.session(token)` in any process. It has at most 2,800
    * characters of base64url, or 1,024 with `remember: 'writes'`, and is empty while there is nothing to remember.
@@ -85,11 +89,14 @@ export interface Session {
 /** A session with `remember: 'writes'`, whose reads and lists include all that it has written. */
 export interface WritesSession extends Session {
   /** As `session.bucket`, but the bucket also has lists and queries. */
-  bucket<Value, Input = Value>(
+  bucket<Value, Input = Value, Level extends string = string>(
     name: string,
-    options: Omit<SchemaOptions<Value, Input>, "coalesceMs">,
+    options: Omit<SchemaOptions<Value, Input>, "coalesceMs"> & SpeltLevels<Level>,
   ): WritesSessionBucket<Value, Input>;
-  bucket<Value = unknown, Input = Value>(name: string, options?: LevelOptions): WritesSessionBucket<Value, Input>;
+  bucket<Value = unknown, Input = Value, Level extends string = string>(
+    name: string,
+    options?: LevelOptions & SpeltLevels<Level>,
+  ): WritesSessionBucket<Value, Input>;
   /**
    * Returns the cookie for the writes since `db.session`, or undefined if there were none. It adds to the cookies that
    * the browser has, so give `db.session` the values of all whose names begin with `murmur-`.

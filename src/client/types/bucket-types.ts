@@ -9,6 +9,7 @@ import type { Change, ChangesOptions, WatchedChange, WatchOptions } from "../fee
 import type { HasResult, MapEdit, MapFields, SetEdit } from "./collection-types.js";
 import type { DeleteAllOptions, DeletedKeys } from "./delete-all-types.js";
 import type { Index } from "./index-types.js";
+import type { SpeltLevels } from "./level-spelling.js";
 import type {
   AddManyOptions,
   AddResult,
@@ -71,46 +72,63 @@ export interface Bucket<Value = unknown, Input = Value> {
    *
    * With `single: true`, TypeScript knows that `value` is defined if `found` is true.
    */
-  get<Read extends Value = Value>(key: string, options: Single<GetOptions>): Promise<SingleResult<Read>>;
-  get<Read extends Value = Value>(key: string, options?: GetOptions): Promise<GetResult<Read>>;
+  get<Read extends Value = Value, Level extends string = string>(
+    key: string,
+    options: Single<GetOptions> & SpeltLevels<Level>,
+  ): Promise<SingleResult<Read>>;
+  get<Read extends Value = Value, Level extends string = string>(
+    key: string,
+    options?: GetOptions & SpeltLevels<Level>,
+  ): Promise<GetResult<Read>>;
   /**
    * Reads any number of keys, or cells such as `{ key, sort }`, in few requests. The results are in the same order, but are
    * not a snapshot. The call rejects if one of the keys cannot be read.
    *
    *     const [ada, eve] = await users.getMany(['ada', 'eve'])
    */
-  getMany<Read extends Value = Value, Keys extends KeyList = KeyList>(
+  getMany<Read extends Value = Value, Keys extends KeyList = KeyList, Level extends string = string>(
     keys: Keys,
-    options: Single<GetManyOptions>,
+    options: Single<GetManyOptions> & SpeltLevels<Level>,
   ): Promise<ForEachKey<Keys, Narrowed<GetManyResult<Read>, Read>>>;
-  getMany<Read extends Value = Value, Keys extends KeyList = KeyList>(
+  getMany<Read extends Value = Value, Keys extends KeyList = KeyList, Level extends string = string>(
     keys: Keys,
-    options?: GetManyOptions,
+    options?: GetManyOptions & SpeltLevels<Level>,
   ): Promise<ForEachKey<Keys, GetManyResult<Read>>>;
   /**
    * Tells whether a key has a value, without fetching that value from the node.
    *
    *     if (await users.exists('ada')) …
    */
-  exists(key: string, options?: GetOptions): Promise<boolean>;
+  exists<Level extends string = string>(key: string, options?: GetOptions & SpeltLevels<Level>): Promise<boolean>;
   /**
    * Writes a key. A string is stored as text, a Uint8Array as bytes, anything else as JSON.
    *
    *     await users.put('ada', { name: 'Ada' }, { consistency: 'QUORUM' })
    */
-  put(key: string, value: Input, options?: PutOptions): Promise<WriteResult>;
+  put<Level extends string = string>(
+    key: string,
+    value: Input,
+    options?: PutOptions & SpeltLevels<Level>,
+  ): Promise<WriteResult>;
   /**
    * Deletes a key. With a `context`, it deletes only what that context has seen, and later writes stay.
    *
    *     await users.delete('ada')
    */
-  delete(key: string, options?: DeleteOptions): Promise<WriteResult>;
+  delete<Level extends string = string>(
+    key: string,
+    options?: DeleteOptions & SpeltLevels<Level>,
+  ): Promise<WriteResult>;
   /**
    * Writes a key only if it has no value. Returns false if it had one. It needs a bucket with `writes: agreed`.
    *
    *     if (await jobs.create('daily', { state: 'new' })) console.log('this client was the first')
    */
-  create(key: string, value: Input, options?: CreateOptions): Promise<boolean>;
+  create<Level extends string = string>(
+    key: string,
+    value: Input,
+    options?: CreateOptions & SpeltLevels<Level>,
+  ): Promise<boolean>;
   /**
    * Writes a key only if it still has the version that the caller has read. If not, the result has the current value and
    * version. It needs a bucket with `writes: agreed`.
@@ -118,10 +136,10 @@ export interface Bucket<Value = unknown, Input = Value> {
    *     const { value, version } = await jobs.get('daily')
    *     const { ok } = await jobs.compareAndSet('daily', next(value), { version })
    */
-  compareAndSet<Given extends Value = Value>(
+  compareAndSet<Given extends Value = Value, Level extends string = string>(
     key: string,
     value: Declared<Input, Given>,
-    options: CompareOptions,
+    options: CompareOptions & SpeltLevels<Level>,
   ): Promise<CompareResult<Declared<Value, Given>>>;
   /**
    * Reads a key, changes its value, and writes it if nobody else has changed it. Otherwise it begins again, so `change` may
@@ -132,12 +150,12 @@ export interface Bucket<Value = unknown, Input = Value> {
    * The read is linearizable, whatever level reads have by default. `change` must not write the key itself.
    * Returns the value that it has written. It needs a bucket with `writes: agreed`.
    */
-  update<Given extends Value = Value>(
+  update<Given extends Value = Value, Level extends string = string>(
     key: string,
     change: (
       value: Declared<Value, Given> | undefined,
     ) => Declared<Input, Given> | undefined | Promise<Declared<Input, Given> | undefined>,
-    options?: UpdateOptions,
+    options?: UpdateOptions & SpeltLevels<Level>,
   ): Promise<Declared<Value, Given> | undefined>;
   /**
    * Waits for a lock and takes it. The lock lasts for its `ttl`, unless it is renewed. It needs a bucket with
@@ -168,8 +186,16 @@ export interface Bucket<Value = unknown, Input = Value> {
    * After an error with `mayHaveApplied`, the increment may have counted or not. With an `idempotencyKey`, the client
    * repeats it in this case, and it counts once.
    */
-  add(key: string, by: number, options?: WithValue): Promise<ChangeResult<number>>;
-  add(key: string, by: number, options: EditOptions): Promise<WriteResult>;
+  add<Level extends string = string>(
+    key: string,
+    by: number,
+    options?: WithValue & SpeltLevels<Level>,
+  ): Promise<ChangeResult<number>>;
+  add<Level extends string = string>(
+    key: string,
+    by: number,
+    options: EditOptions & SpeltLevels<Level>,
+  ): Promise<WriteResult>;
   /**
    * Adds to many counters in one call, which is much cheaper than one `add` for each. A key may come several times.
    *
@@ -178,53 +204,101 @@ export interface Bucket<Value = unknown, Input = Value> {
    * Each increment has its own result, in the order given. The promise rejects when an increment is not valid; then
    * nothing was sent.
    */
-  addMany(increments: Iterable<readonly [key: string, by: number]>, options?: AddManyOptions): Promise<AddResult[]>;
-  addMany(
+  addMany<Level extends string = string>(
     increments: Iterable<readonly [key: string, by: number]>,
-    options: AddManyOptions<EditOptions["return"]>,
+    options?: AddManyOptions & SpeltLevels<Level>,
+  ): Promise<AddResult[]>;
+  addMany<Level extends string = string>(
+    increments: Iterable<readonly [key: string, by: number]>,
+    options: AddManyOptions<EditOptions["return"]> & SpeltLevels<Level>,
   ): Promise<AddResult<unknown>[]>;
   /**
    * Adds one or more elements to a set. When another client removes the same element concurrently, the element stays.
    *
    *     await tags.addTo('ada', ['new', 'red'])
    */
-  addTo(key: string, elements: string | readonly string[], options?: WithValue): Promise<ChangeResult<string[]>>;
-  addTo(key: string, elements: string | readonly string[], options: EditOptions): Promise<WriteResult>;
+  addTo<Level extends string = string>(
+    key: string,
+    elements: string | readonly string[],
+    options?: WithValue & SpeltLevels<Level>,
+  ): Promise<ChangeResult<string[]>>;
+  addTo<Level extends string = string>(
+    key: string,
+    elements: string | readonly string[],
+    options: EditOptions & SpeltLevels<Level>,
+  ): Promise<WriteResult>;
   /** Removes one or more elements from a set. */
-  removeFrom(key: string, elements: string | readonly string[], options?: WithValue): Promise<ChangeResult<string[]>>;
-  removeFrom(key: string, elements: string | readonly string[], options: EditOptions): Promise<WriteResult>;
+  removeFrom<Level extends string = string>(
+    key: string,
+    elements: string | readonly string[],
+    options?: WithValue & SpeltLevels<Level>,
+  ): Promise<ChangeResult<string[]>>;
+  removeFrom<Level extends string = string>(
+    key: string,
+    elements: string | readonly string[],
+    options: EditOptions & SpeltLevels<Level>,
+  ): Promise<WriteResult>;
   /** Adds elements to a set and removes others, in one change. */
-  editSet(key: string, edit: SetEdit, options?: WithValue): Promise<ChangeResult<string[]>>;
-  editSet(key: string, edit: SetEdit, options: EditOptions): Promise<WriteResult>;
+  editSet<Level extends string = string>(
+    key: string,
+    edit: SetEdit,
+    options?: WithValue & SpeltLevels<Level>,
+  ): Promise<ChangeResult<string[]>>;
+  editSet<Level extends string = string>(
+    key: string,
+    edit: SetEdit,
+    options: EditOptions & SpeltLevels<Level>,
+  ): Promise<WriteResult>;
   /**
    * Changes several fields of a map atomically.
    *
    *     await profiles.editMap('ada', { set: { name: 'Ada' }, counters: { logins: 1 }, remove: ['draft'] })
    */
-  editMap(key: string, edit: MapEdit, options?: WithValue): Promise<ChangeResult<MapFields>>;
-  editMap(key: string, edit: MapEdit, options: EditOptions): Promise<WriteResult>;
+  editMap<Level extends string = string>(
+    key: string,
+    edit: MapEdit,
+    options?: WithValue & SpeltLevels<Level>,
+  ): Promise<ChangeResult<MapFields>>;
+  editMap<Level extends string = string>(
+    key: string,
+    edit: MapEdit,
+    options: EditOptions & SpeltLevels<Level>,
+  ): Promise<WriteResult>;
   /** Reads a counter. A key that does not exist counts as 0. */
-  count(key: string, options?: GetOptions): Promise<ReadResult<number>>;
+  count<Level extends string = string>(
+    key: string,
+    options?: GetOptions & SpeltLevels<Level>,
+  ): Promise<ReadResult<number>>;
   /** Reads the elements of a set, in the order of their UTF-8 bytes. */
-  elements(key: string, options?: GetOptions): Promise<ReadResult<string[]>>;
+  elements<Level extends string = string>(
+    key: string,
+    options?: GetOptions & SpeltLevels<Level>,
+  ): Promise<ReadResult<string[]>>;
   /** Reads the fields of a map. */
-  fields(key: string, options?: GetOptions): Promise<ReadResult<MapFields>>;
+  fields<Level extends string = string>(
+    key: string,
+    options?: GetOptions & SpeltLevels<Level>,
+  ): Promise<ReadResult<MapFields>>;
   /**
    * Tells whether a set has an element, or each of several, without fetching the set.
    *
    *     if (await tags.has('ada', 'red')) …
    */
-  has<Elements extends string | readonly string[]>(
+  has<Elements extends string | readonly string[], Level extends string = string>(
     key: string,
     elements: Elements,
-    options?: GetOptions,
+    options?: GetOptions & SpeltLevels<Level>,
   ): Promise<HasResult<Elements>>;
   /** Counts the elements of a set, or the fields of a map, without fetching them. A key that does not exist has 0. */
-  size(key: string, options?: GetOptions): Promise<number>;
+  size<Level extends string = string>(key: string, options?: GetOptions & SpeltLevels<Level>): Promise<number>;
   /** Reads one field of a map, without fetching the others. The result is undefined if there is no such field. */
-  field<Field = unknown>(key: string, name: string, options?: GetOptions): Promise<Field | undefined>;
+  field<Field = unknown, Level extends string = string>(
+    key: string,
+    name: string,
+    options?: GetOptions & SpeltLevels<Level>,
+  ): Promise<Field | undefined>;
   /** Lists one page of the keys, in the order of their hashes. Keys that are not text are in `keys64` of the page. */
-  keys(options?: KeysOptions): Promise<KeyPage>;
+  keys<Level extends string = string>(options?: KeysOptions & SpeltLevels<Level>): Promise<KeyPage>;
   /**
    * Lists all keys, page after page. A key that is written or deleted during the loop may be listed or not.
    *
@@ -233,23 +307,27 @@ export interface Bucket<Value = unknown, Input = Value> {
    * Redis' clients can write keys that are not text. This call and `entries` throw when they meet one.
    * `keys` returns them in `keys64`.
    */
-  eachKey(options?: KeysOptions & Paged): AsyncGenerator<string, void, undefined>;
+  eachKey<Level extends string = string>(
+    options?: KeysOptions & Paged & SpeltLevels<Level>,
+  ): AsyncGenerator<string, void, undefined>;
   /**
    * Lists the same keys as `eachKey`, with their values. In a bucket of type `row` it yields each cell of these keys.
    *
    *     for await (const { key, value } of users.entries({ prefix: 'a' })) console.log(key, value)
    */
-  entries<Read extends Value = Value>(
-    options: Single<EntriesOptions> & Paged,
+  entries<Read extends Value = Value, Level extends string = string>(
+    options: Single<EntriesOptions> & Paged & SpeltLevels<Level>,
   ): AsyncGenerator<Entry<Read> & OneValue<Read>, void, undefined>;
-  entries<Read extends Value = Value>(options?: EntriesOptions & Paged): AsyncGenerator<Entry<Read>, void, undefined>;
+  entries<Read extends Value = Value, Level extends string = string>(
+    options?: EntriesOptions & Paged & SpeltLevels<Level>,
+  ): AsyncGenerator<Entry<Read>, void, undefined>;
   /**
    * Deletes all keys with a prefix, in a bucket of any type, and all cells of their rows. It is not atomic, and keys that
    * are written meanwhile may stay. After an error, the same call deletes the rest.
    *
    *     const { deleted } = await users.deleteAll({ prefix: 'acme/' })
    */
-  deleteAll(options: DeleteAllOptions): Promise<DeletedKeys>;
+  deleteAll<Level extends string = string>(options: DeleteAllOptions & SpeltLevels<Level>): Promise<DeletedKeys>;
   /**
    * A secondary index of this bucket, by which keys are found from the fields of their values. This call sends nothing.
    *
@@ -262,38 +340,53 @@ export interface Bucket<Value = unknown, Input = Value> {
    *     const { cells, next } = await timelines.range('ada', { reverse: true, limit: 20 })
    *     const older = await timelines.range('ada', { reverse: true, limit: 20, after: next })
    */
-  range<Read extends Value = Value>(key: string, options: Single<RangeOptions>): Promise<SingleCellPage<Read>>;
-  range<Read extends Value = Value>(key: string, options?: RangeOptions): Promise<CellPage<Read>>;
+  range<Read extends Value = Value, Level extends string = string>(
+    key: string,
+    options: Single<RangeOptions> & SpeltLevels<Level>,
+  ): Promise<SingleCellPage<Read>>;
+  range<Read extends Value = Value, Level extends string = string>(
+    key: string,
+    options?: RangeOptions & SpeltLevels<Level>,
+  ): Promise<CellPage<Read>>;
   /** Reads all cells from `from` up to `to`, page after page. A cell that exists during the whole loop comes once. */
-  eachCell<Read extends Value = Value>(
+  eachCell<Read extends Value = Value, Level extends string = string>(
     key: string,
-    options: Single<RangeOptions> & Paged,
+    options: Single<RangeOptions> & Paged & SpeltLevels<Level>,
   ): AsyncGenerator<Cell<Read> & OneValue<Read>, void, undefined>;
-  eachCell<Read extends Value = Value>(
+  eachCell<Read extends Value = Value, Level extends string = string>(
     key: string,
-    options?: RangeOptions & Paged,
+    options?: RangeOptions & Paged & SpeltLevels<Level>,
   ): AsyncGenerator<Cell<Read>, void, undefined>;
   /** Counts the cells of a key, or those that `from`, `to` and `prefix` select. The nodes read all these cells to count them. */
-  countCells(key: string, options?: CountCellsOptions): Promise<number>;
+  countCells<Level extends string = string>(
+    key: string,
+    options?: CountCellsOptions & SpeltLevels<Level>,
+  ): Promise<number>;
   /**
    * Deletes one page of the cells of a key: at most `limit` (100). Call it again with the returned `next` as `after`, until
    * `next` is undefined, or call `deleteAllCells`.
    */
-  deleteCells(key: string, options?: DeleteCellsOptions): Promise<DeletedCells>;
+  deleteCells<Level extends string = string>(
+    key: string,
+    options?: DeleteCellsOptions & SpeltLevels<Level>,
+  ): Promise<DeletedCells>;
   /**
    * Deletes all cells of a key, or those that `from`, `to` and `prefix` select, page after page. Cells that are written
    * meanwhile may stay. `timeoutMs` is for each page. After an error, the same call deletes the rest.
    *
    *     const { deleted } = await timelines.deleteAllCells('ada', { to: '2026' })
    */
-  deleteAllCells(key: string, options?: CellSelection): Promise<Pick<DeletedCells, "deleted">>;
+  deleteAllCells<Level extends string = string>(
+    key: string,
+    options?: CellSelection & SpeltLevels<Level>,
+  ): Promise<Pick<DeletedCells, "deleted">>;
   /**
    * Clears all cells of a key, or those that `from`, `to` and `prefix` select, in one write that leaves no tombstones. A put
    * that begins afterwards stays, and a concurrent one may be cleared. The cells must be registers, and not agreed ones.
    *
    *     await jobs.clearCells('mail', { to: firstOpenJob })
    */
-  clearCells(key: string, options?: CellSelection): Promise<void>;
+  clearCells<Level extends string = string>(key: string, options?: CellSelection & SpeltLevels<Level>): Promise<void>;
   /**
    * Reads the feed of a bucket with `feed: true`. After each acknowledged write, its key comes in that state or a later one.
    * The loop waits for further changes, also through outages, until it is left or aborted.

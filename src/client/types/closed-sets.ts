@@ -1,6 +1,7 @@
 /**
  * The words of each closed set. Options and results have them beside `(string & {})`, so editors offer the words, and a
  * text from a setting or from a later release compiles too. To have a misspelling refused, write `'map' satisfies BucketType`.
+ * Calls refuse a misspelt consistency level by themselves: see level-spelling.ts.
  */
 import type { ProblemCode } from "../../api/problem-codes.js";
 

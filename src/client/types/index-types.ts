@@ -1,6 +1,7 @@
 /**
  * The public types of secondary indexes. Like those of options.ts, they use no library's types.
  */
+import type { SpeltLevels } from "./level-spelling.js";
 import type { CallOptions, GetResult, OneValue, Paged, Single } from "./options.js";
 
 /** A secondary index of a bucket. `Value` is the type of the bucket's values. */
@@ -12,17 +13,23 @@ export interface Index<Value = unknown> {
    *
    *     const { items, next } = await byCustomer.find({ equal: ['ada'], from: '2026-12', limit: 20 })
    */
-  find<Read extends Value = Value>(options: Single<FindOptions>): Promise<SingleFoundPage<Read>>;
-  find<Read extends Value = Value>(options?: FindOptions): Promise<FoundPage<Read>>;
+  find<Read extends Value = Value, Level extends string = string>(
+    options: Single<FindOptions> & SpeltLevels<Level>,
+  ): Promise<SingleFoundPage<Read>>;
+  find<Read extends Value = Value, Level extends string = string>(
+    options?: FindOptions & SpeltLevels<Level>,
+  ): Promise<FoundPage<Read>>;
   /**
    * Finds all keys whose values match, page after page. `limit` and `timeoutMs` are for each page.
    *
    *     for await (const { key, value } of byCustomer.each({ equal: ['ada'] })) console.log(key, value)
    */
-  each<Read extends Value = Value>(
-    options: Single<FindOptions> & Paged,
+  each<Read extends Value = Value, Level extends string = string>(
+    options: Single<FindOptions> & Paged & SpeltLevels<Level>,
   ): AsyncGenerator<Found<Read> & OneValue<Read>, void, undefined>;
-  each<Read extends Value = Value>(options?: FindOptions & Paged): AsyncGenerator<Found<Read>, void, undefined>;
+  each<Read extends Value = Value, Level extends string = string>(
+    options?: FindOptions & Paged & SpeltLevels<Level>,
+  ): AsyncGenerator<Found<Read>, void, undefined>;
 }
 
 /** What a field of an index can be compared with. Values of different types are never equal. */
