@@ -112,6 +112,42 @@ test("small pages of cells and of queries go in frames, and large ones over HTTP
   assert.equal(await goesInFrame(bucket.index("i").find({ limit: 101 })), false);
 });
 
+const PAGE: HttpRequest = { ...GET, isSmall: true };
+
+/** Sends a burst of pages, and returns how each was sent, and a promise of how many have gone over HTTP. */
+function burstOfPages(pool: Pool): { sent: Sent[]; overHttp: Promise<number> } {
+  const sent: Sent[] = [];
+  const outcomes = Array.from(
+    { length: 200 },
+    () => new Promise<HttpOutcome>((done) => sent.push(pool.sendBulk(PAGE, done))),
+  );
+  const isOverHttp = (outcome: HttpOutcome) => outcome.kind !== "response" || "connection" in outcome.headers;
+  return { sent, overHttp: Promise.all(outcomes).then((all) => all.filter(isOverHttp).length) };
+}
+
+test("a burst of pages takes the open connection with frames, and small calls get another one", async (context) => {
+  const pool = await framedPool({ framesAfter: 16 });
+  context.after(() => pool.destroy());
+  const { sent, overHttp } = burstOfPages(pool);
+  assert.equal(sent.filter(({ isFramed }) => isFramed).length, 196);
+  assert.equal(await isFramed(pool), false, "a get does not wait behind the pages");
+  assert.equal(await overHttp, 4);
+  await eventually(() => isFramed(pool));
+  assert.equal(await burstOfPages(pool).overHttp, 0);
+  assert.ok(await isFramed(pool));
+});
+
+test("a burst of pages of a new client waits for frames", async (context) => {
+  const pool = new Pool(
+    `http://127.0.0.1:${edge.server.port}`,
+    { ...CLIENT_LIMITS, framesAfter: 16 },
+    assert.fail,
+    () => [],
+  );
+  context.after(() => pool.destroy());
+  assert.equal(await burstOfPages(pool).overHttp, 16);
+});
+
 test("a node is found to be back while its connection with frames is open", async () => {
   const limits = { ...CLIENT_LIMITS, framesAfter: 0, probeMs: 1 };
   const endpoint = new Endpoint(`http://127.0.0.1:${edge.server.port}`, REAL_WORLD, limits, () => []);
