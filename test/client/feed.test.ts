@@ -197,6 +197,36 @@ test("a further watch widens the shared reader, and does not start the others ov
   for (const key of ["watched-a", "watched-b"]) await bucket.delete(key, { sort: "s" });
 });
 
+test("steady watches tell the node their keys, and a further watch between them misses no change", async (context) => {
+  const bucket = node.db.bucket("registers");
+  const { mock } = context.mock.method(Pool.prototype, "sendBulk");
+  const lastPage = () => mock.calls.findLast(({ arguments: [{ path }] }) => path.includes("/changes?"))?.arguments[0];
+  const [first, second, later] = [bucket.watch("steady-a"), bucket.watch("steady-b"), bucket.watch("steady-c")];
+  await Promise.all([first.next(), second.next()]);
+  await eventually(async () => {
+    await bucket.put("steady-other", 1);
+    return lastPage()?.headers.includes("Murmur-Wanted-Keys") === true;
+  });
+  await bucket.put("steady-b", 1);
+  assert.equal((await second.next()).value?.kind, "put");
+
+  await eventually(() => lastPage()?.headers.includes("Murmur-Wanted-Keys") === true);
+  assert.equal((await later.next()).value?.kind, "delete");
+  await bucket.put("steady-c", 1);
+  assert.equal((await later.next()).value?.kind, "put");
+  await Promise.all([first.return(), second.return(), later.return()]);
+  for (const name of ["b", "c", "other"]) await bucket.delete(`steady-${name}`);
+});
+
+test("a malformed list of wanted keys is refused", async () => {
+  for (const text of ["", "not base64!", "A".repeat(4000)]) {
+    const response = await fetch(`${node.url}/v1/buckets/registers/changes`, {
+      headers: { "Murmur-Wanted-Keys": text },
+    });
+    assert.match(`${response.status} ${await response.text()}`, /^400 .*Murmur-Wanted-Keys takes/);
+  }
+});
+
 test("a feed from now has the writes between its call and its loop, and its errors wait for the loop", async (context) => {
   const bucket = node.db.bucket("registers");
   const { mock } = context.mock.method(Pool.prototype, "sendBulk");

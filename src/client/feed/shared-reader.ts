@@ -2,6 +2,8 @@
  * The reader that all watches of a client in one bucket share, because a node takes a limited number of readers. It only
  * tells each watch what has changed.
  */
+import { bloomFilterOf, mayContain } from "../../util/bloom-filter.js";
+import { asBuffer, utf8 } from "../../util/bytes.js";
 import type { MurmurError } from "../errors.js";
 import type { ClientDeps } from "../shared.js";
 import { isExpiry } from "./changes.js";
@@ -13,6 +15,11 @@ type Filter = Pick<ChangesOptions, "key" | "prefix">;
 
 /** Keeps the cursor valid when the filter grows. A new watch reads its key, and so needs no earlier change of it. */
 const GROWING = ["Murmur-Selection", "growing"];
+/**
+ * A request names the watched keys only if these have stayed the same for so long. A further key ends such a request and
+ * its connection, so a client whose watches come and go all the time would never get a page.
+ */
+const STEADY_MS = 250;
 
 export class SharedReader implements FeedReader {
   isOver = false;
@@ -24,6 +31,11 @@ export class SharedReader implements FeedReader {
   /** The keys that requests ask for. It only grows wider, and is undefined before the first watch. */
   private filter: Filter | undefined;
   private request = new AbortController();
+  private keysChangedMs = 0;
+  /** The Bloom filter of the keys in `byKey`, once it is needed. With it, the changes of other keys do not wake this reader. */
+  private wantedKeys: Uint8Array | undefined;
+  /** The Bloom filter that the request under way has sent. */
+  private askedKeys: Uint8Array | undefined;
 
   constructor(
     private readonly shared: ClientDeps,
@@ -36,17 +48,23 @@ export class SharedReader implements FeedReader {
 
   add(watch: Watch): void {
     const { key } = watch;
+    if (!this.byKey.has(key)) this.onKeysChanged();
     this.byKey.set(key, (this.byKey.get(key) ?? new Set<Watch>()).add(watch));
     const filter = widened(this.filter, key);
+    const isAskedFor =
+      filter === this.filter && (this.askedKeys === undefined || mayContain(this.askedKeys, utf8(key)));
     // The request under way would move the cursor past the changes of this key.
-    if (filter !== this.filter && this.cursor !== undefined) this.request.abort();
+    if (!isAskedFor && this.cursor !== undefined) this.request.abort();
     this.filter = filter;
     if (this.cursor !== undefined) watch.onChange();
   }
 
   remove(watch: Watch): void {
     const watches = this.byKey.get(watch.key);
-    if (watches?.delete(watch) && watches.size === 0) this.byKey.delete(watch.key);
+    if (watches?.delete(watch) && watches.size === 0) {
+      this.byKey.delete(watch.key);
+      this.onKeysChanged();
+    }
     if (this.byKey.size > 0) return;
     this.isOver = true;
     this.request.abort();
@@ -72,9 +90,24 @@ export class SharedReader implements FeedReader {
     return [...this.byKey.values()].flatMap((watches) => [...watches]);
   }
 
+  private onKeysChanged(): void {
+    this.keysChangedMs = this.shared.world.nowMs();
+    this.wantedKeys = undefined;
+  }
+
+  private keysToAskFor(nowMs: number): Uint8Array | undefined {
+    if (this.filter?.key !== undefined || nowMs - this.keysChangedMs < STEADY_MS) return undefined;
+    this.wantedKeys ??= bloomFilterOf([...this.byKey.keys()].map((key) => utf8(key)));
+    return this.wantedKeys;
+  }
+
   private async readPage(signal: AbortSignal): Promise<void> {
     const { shared, bucket, cursor } = this;
     const startedMs = shared.world.nowMs();
+    const keys = this.keysToAskFor(startedMs);
+    this.askedKeys = keys;
+    const headers =
+      keys === undefined ? GROWING : [...GROWING, "Murmur-Wanted-Keys", asBuffer(keys).toString("base64url")];
     const options = {
       ...this.filter,
       signal,
@@ -82,7 +115,7 @@ export class SharedReader implements FeedReader {
       onError: (error: MurmurError) => this.onError(error, shared.world.nowMs() - startedMs),
     } as const;
     const page = await throughOutages(shared, bucket, options, () =>
-      askForPage(shared, bucket, cursor ?? "now", options, GROWING),
+      askForPage(shared, bucket, cursor ?? "now", options, headers),
     );
     if (signal.aborted) return;
     this.cursor = page.next;

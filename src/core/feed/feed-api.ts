@@ -15,6 +15,8 @@ export interface ChangesRequest {
   readonly prefix?: Uint8Array | undefined;
   /** Only the changes of this key, or of its cells, are wanted. */
   readonly key?: Uint8Array | undefined;
+  /** A Bloom filter (util/bloom-filter.ts). The changes of keys that it does not pass may be left out. */
+  readonly wantedKeys?: Uint8Array | undefined;
   /** The most changes on the page. It is at least 1. */
   readonly limit: number;
   /** How long to wait for a first change, in milliseconds. The outcome comes within this time plus `timeoutMs`. */

@@ -12,6 +12,7 @@ import { RequestTime } from "../../util/request-time.js";
 import { type AllReplies, type AskAllDeps, askAll, IS_DOWN } from "../coordinator/ask-all.js";
 import type { CoordinatorDeps } from "../coordinator/deps.js";
 import { type Failure, type FailureKind, failureBeforeSending, refusalToStamp } from "../coordinator/requests.js";
+import type { ClusterVersion } from "../membership/cluster-version.js";
 import type { Cancel, NodeId } from "../ports.js";
 import { skewMsMax } from "../replica/entry-age.js";
 import { isDropped, publicNameOf } from "../ring/generations.js";
@@ -39,6 +40,7 @@ interface FeedDeps {
   readonly many: CoordinatorDeps;
   readonly lists: CoordinatorDeps;
   readonly everyNode: AskAllDeps;
+  readonly clusterVersion: Pick<ClusterVersion, "isCurrent">;
   readonly ring: Pick<Ring, "features" | "members" | "placementOf" | "replicasOf">;
 }
 
@@ -166,7 +168,7 @@ class Reader {
   private ask(): void {
     if (this.isDone) return;
     const { many, everyNode, ring } = this.deps;
-    const { cursor, filter, request } = this;
+    const { cursor, filter, wantedKeys, request } = this;
     const { bucket, timeoutMs } = request;
     const feed = ring.features.get(bucket)?.feed?.number;
     if (isDropped(many.ring.topology, bucket)) {
@@ -193,7 +195,8 @@ class Reader {
       {
         requestFor: (node) => {
           const itemsMax = this.busyNodes.includes(node) ? this.limit : share;
-          return { kind: "journal-read", feed, place: cursor && placeOf(cursor, node), markUs, filter, itemsMax };
+          const place = cursor && placeOf(cursor, node);
+          return { kind: "journal-read", feed, place, markUs, filter, itemsMax, wantedKeys };
         },
         timeoutMs,
         patienceMs: timeoutMs * PATIENCE_SHARE,
@@ -309,12 +312,16 @@ class Reader {
     this.after(holdMs, () => (holdMs < leftMs ? this.beginRound() : this.respond()));
     for (const node of this.hasMore ? [] : nodes) {
       const position = placeOf(cursor, node)?.position ?? 0;
-      const { filter, number: reader } = this;
-      const wait = { kind: "journal-wait", feed: cursor.feed, position, filter, reader, holdMs } as const;
+      const { filter, wantedKeys, number: reader } = this;
+      const wait = { kind: "journal-wait", feed: cursor.feed, position, filter, reader, holdMs, wantedKeys } as const;
       everyNode.rpc.call(node, wait, holdMs + many.limits.requestDeadlineMs, (reply) => {
         if (this.waiting === waiting && reply?.kind === "journal-wait-reply" && reply.hasEntries) this.beginRound();
       });
     }
+  }
+
+  private get wantedKeys(): Uint8Array | undefined {
+    return this.deps.clusterVersion.isCurrent ? this.request.wantedKeys : undefined;
   }
 
   private get replicas(): number {

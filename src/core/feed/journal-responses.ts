@@ -3,6 +3,7 @@
  * news that there are entries. It keeps nothing about a reader, apart from a request that it holds for up to a second.
  */
 
+import { mayContain } from "../../util/bloom-filter.js";
 import { bytesToMapKey, equalBytes } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
 import type { Limits } from "../config/limits.js";
@@ -14,7 +15,7 @@ import type { Readiness } from "../replica/readiness.js";
 import type { Replica } from "../replica/replica.js";
 import { encodeStorageKey, orderedToken } from "../replica/storage-keys.js";
 import type { Ring } from "../ring/ring.js";
-import { HOLD_MS_MAX, type JournalItem, type KeyFilter } from "../rpc/feed-messages.js";
+import { HOLD_MS_MAX, type JournalItem } from "../rpc/feed-messages.js";
 import type { MessageOf } from "../rpc/messages.js";
 import { entryIn, type Journal, type JournalEntry } from "./journal.js";
 import type { Journals } from "./journals.js";
@@ -45,9 +46,10 @@ interface Found {
   readonly reached: number;
 }
 
-interface Waiter {
+type Selection = Pick<JournalRead, "filter" | "wantedKeys">;
+
+interface Waiter extends Selection {
   readonly feed: number;
-  readonly filter: KeyFilter;
   readonly cancel: Cancel;
   readonly reply: (reply: MessageOf<"journal-wait-reply">) => void;
 }
@@ -87,24 +89,24 @@ export class JournalResponses {
 
   wait(from: NodeId, request: MessageOf<"journal-wait">, reply: Waiter["reply"]): void {
     const { journals, world } = this.deps;
-    const { feed, position, filter, reader, holdMs } = request;
+    const { feed, position, filter, wantedKeys, reader, holdMs } = request;
     const name = `${reader} ${from}`;
     this.release(name, false);
     const journal = journals.numbered(feed);
     if (journal !== undefined && journal.durable.position > position) {
-      const found = this.search(journal, { position, isExact: true }, 1, ({ key }) => matches(filter, key));
+      const found = this.search(journal, { position, isExact: true }, 1, ({ key }) => matches(request, key));
       const hasEntries = found === undefined || found.entries.length > 0 || found.reached < journal.durable.position;
       if (hasEntries) return reply({ kind: "journal-wait-reply", hasEntries });
     }
     const cancel = world.clock.after(Math.min(holdMs, HOLD_MS_MAX), () => this.release(name, false));
-    this.waiters.set(name, { feed, filter, cancel, reply });
+    this.waiters.set(name, { feed, filter, wantedKeys, cancel, reply });
   }
 
   /** An entry about this key has become durable. */
   onEntry(feed: number, key: Uint8Array): void {
     if (this.waiters.size === 0) return;
     for (const [name, waiter] of this.waiters) {
-      if (waiter.feed === feed && matches(waiter.filter, key)) this.release(name, true);
+      if (waiter.feed === feed && matches(waiter, key)) this.release(name, true);
     }
   }
 
@@ -128,7 +130,8 @@ export class JournalResponses {
    * A write reaches a disk within `writeAgeMsMax`, or never. So the reader has had a value that is older than its mark
    * by that time, and a new disk or member need not repeat it.
    */
-  private next(journal: Journal, { place, markUs, filter, itemsMax }: JournalRead): Found | undefined {
+  private next(journal: Journal, request: JournalRead): Found | undefined {
+    const { place, markUs, itemsMax } = request;
     const { limits, hybridClock } = this.deps;
     const sinceUs = Math.max(0, markUs - skewMsMax(limits) * 1000);
     const isKnown = place !== undefined && place.incarnation === hybridClock.actor;
@@ -137,7 +140,7 @@ export class JournalResponses {
       : { position: Math.min(sinceUs, place?.position ?? sinceUs), isExact: false };
     const deliveredUs = sinceUs - (limits.writeAgeMsMax + skewMsMax(limits)) * 1000;
     const isWanted = ({ key, copiedUs }: JournalEntry) =>
-      (copiedUs === undefined || copiedUs >= deliveredUs) && matches(filter, key);
+      (copiedUs === undefined || copiedUs >= deliveredUs) && matches(request, key);
     return this.search(journal, start, itemsMax, isWanted);
   }
 
@@ -202,7 +205,8 @@ export class JournalResponses {
   }
 }
 
-function matches({ prefix, isWholeKey }: KeyFilter, key: Uint8Array): boolean {
+function matches({ filter: { prefix, isWholeKey }, wantedKeys }: Selection, key: Uint8Array): boolean {
   if (isWholeKey) return equalBytes(prefix, key);
-  return prefix.length === 0 || equalBytes(prefix, key.subarray(0, prefix.length));
+  const hasPrefix = prefix.length === 0 || equalBytes(prefix, key.subarray(0, prefix.length));
+  return hasPrefix && (wantedKeys === undefined || mayContain(wantedKeys, key));
 }

@@ -5,6 +5,7 @@
 import { recordResponse } from "./codec-fields.js";
 import { message } from "./declaration.js";
 import {
+  added,
   bool,
   bytes,
   checked,
@@ -27,6 +28,9 @@ export const sortRange = struct({ from: bytes, to: bytes });
 
 /** The keys that a reader wants: those that begin with `prefix`, or with `isWholeKey` only that one. */
 const keyFilter = struct({ prefix: bytes, isWholeKey: bool });
+
+/** A Bloom filter (util/bloom-filter.ts) of the keys that a reader wants, among those that its `filter` passes. */
+const wantedKeys = added(bytes);
 
 const journalItem = struct({
   position: u53,
@@ -64,6 +68,7 @@ export const FEED_MESSAGES = {
     filter: keyFilter,
     /** The most items in the reply. With 0 the reply only tells where the journal ends. */
     itemsMax: u32,
+    wantedKeys,
   }),
   "journal-reply": message({ code: 89, lane: "small" }).as(
     variant("status", {
@@ -89,6 +94,7 @@ export const FEED_MESSAGES = {
     /** The number of the reader at its coordinator. The request ends an earlier one with the same number. */
     reader: u32,
     holdMs: milliseconds,
+    wantedKeys,
   }),
   "journal-wait-reply": message({ code: 91, lane: "small" }).of({ hasEntries: bool }),
 };

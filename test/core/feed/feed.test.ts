@@ -8,6 +8,7 @@ import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { ChangesOutcome, ChangesPage } from "../../../src/core/feed/feed-api.js";
 import { ALL_JOURNALS } from "../../../src/core/feed/journal.js";
 import { AGREED_BUCKET } from "../../../src/sim/cells.js";
+import { bloomFilterOf } from "../../../src/util/bloom-filter.js";
 import { textOf, utf8 } from "../../../src/util/bytes.js";
 import { BUCKET, FeedCluster, Follower, isBackground, put } from "./feed-cluster.js";
 
@@ -48,6 +49,20 @@ test("pages keep their limit, and have no duplicates when all replicas have the 
     reader.catchUp(),
     keys.map((key) => `${key}=v`),
   );
+});
+
+test("a reader that names its keys is not woken by the changes of others", () => {
+  const cluster = new FeedCluster({ nodes: 5 });
+  const reader = new Follower(cluster, { prefix: utf8("k"), wantedKeys: bloomFilterOf([utf8("k1"), utf8("k2")]) });
+  const { outcomes } = reader.begin({ waitMs: 5000 });
+  cluster.run(50);
+  const entriesRead = cluster.counted("murmur_feed_entries_read_total");
+  for (const key of ["k3", "k4", "k5"]) cluster.put(key, "other");
+  cluster.run(50);
+  assert.deepEqual([outcomes, cluster.counted("murmur_feed_entries_read_total")], [[], entriesRead]);
+  cluster.put("k2", "wanted");
+  cluster.run(50);
+  assert.deepEqual(reader.take(outcomes[0] as ChangesPage), ["k2=wanted"]);
 });
 
 test("every type has a feed", () => {

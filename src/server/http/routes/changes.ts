@@ -7,12 +7,13 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { KeyQuery } from "../../../api/parameters.js";
-import { badParameter, overloaded, Problem } from "../../../api/problem.js";
+import { badParameter, badRequest, overloaded, Problem } from "../../../api/problem.js";
 import { parseQuery } from "../../../api/query.js";
 import { CHANGE_PAGE, type ChangePageResponse, type ChangeResponse } from "../../../api/responses.js";
 import { wrappedType } from "../../../api/value-json.js";
 import type { Failed } from "../../../core/coordinator/requests.js";
 import type { ChangesOutcome, ChangesPage, ChangesRefusal, ChangesRequest } from "../../../core/feed/feed-api.js";
+import { BLOOM_BYTES_MAX } from "../../../util/bloom-filter.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
 import type { Complete } from "../../edge/complete.js";
 import type { Edge } from "../../edge/edge.js";
@@ -36,6 +37,7 @@ interface ChangesCall {
   readonly response: HttpResponse;
   readonly bucket: string;
   readonly query: KeyQuery;
+  readonly wantedKeys: Uint8Array | undefined;
 }
 
 export const GET_CHANGES: DataRoute<string> = {
@@ -48,7 +50,11 @@ export const GET_CHANGES: DataRoute<string> = {
   begin({ exchange, edge, request, response, address: bucket, queryText }) {
     const query = queryOf(edge, bucket, queryText);
     if (query instanceof Problem) return query;
-    respond({ exchange, edge, request, response, bucket, query }).catch((thrown) => fail(edge, response, thrown));
+    const wantedKeys = wantedKeysOf(request);
+    if (wantedKeys instanceof Problem) return wantedKeys;
+    respond({ exchange, edge, request, response, bucket, query, wantedKeys }).catch((thrown) =>
+      fail(edge, response, thrown),
+    );
     return undefined;
   },
 };
@@ -60,6 +66,18 @@ function queryOf(edge: Edge, bucket: string, queryText: string): KeyQuery | Prob
     return badParameter("prefix", ": give it or key, not both");
   if (query.after === "") return badParameter("after", " is empty: give start, now, or the next of a page");
   return edge.unknownBucket(bucket) ?? query;
+}
+
+/** The Bloom filter of the keys that a client watches. */
+function wantedKeysOf({ headers }: HttpRequest): Uint8Array | Problem | undefined {
+  const text = headers["murmur-wanted-keys"];
+  if (text === undefined) return undefined;
+  const filter = Buffer.from(String(text), "base64url");
+  const isValid = filter.length > 0 && filter.length <= BLOOM_BYTES_MAX && filter.toString("base64url") === text;
+  if (isValid) return filter;
+  return badRequest(
+    `Murmur-Wanted-Keys takes 1 to ${BLOOM_BYTES_MAX} bytes in base64url; leave it out to get all keys`,
+  );
 }
 
 async function respond(call: ChangesCall): Promise<void> {
@@ -114,7 +132,7 @@ async function pageOf(call: ChangesCall): Promise<ChangePageResponse | Problem> 
 
 /** Asks the node for a page of the feed. The waiting ends early if the client leaves, or the node stops. */
 function follow(call: ChangesCall, after: string | undefined): Promise<ChangesOutcome> {
-  const { edge, request, response, bucket, query } = call;
+  const { edge, request, response, bucket, query, wantedKeys } = call;
   const { prefix, key, keysMax: limit, timeoutMs, hedge } = query;
   const waitMs = edge.draining || response.destroyed || request.socket.readableEnded ? 0 : query.waitMs;
   const onLeft = () => edge.waitingReaders.get(response)?.();
@@ -122,7 +140,7 @@ function follow(call: ChangesCall, after: string | undefined): Promise<ChangesOu
   // A connection stays open when its client has ended its side, so that is all that a client's leaving may show.
   const socket = request instanceof FramedRequest ? undefined : request.socket.once("end", onLeft);
   const outcome = new Promise<ChangesOutcome>((resolve) => {
-    const asked = { bucket, after, prefix, key, limit, waitMs, timeoutMs, hedge };
+    const asked = { bucket, after, prefix, key, wantedKeys, limit, waitMs, timeoutMs, hedge };
     const endWait = edge.reads.changes(asked satisfies Complete<ChangesRequest, "allowance">, resolve);
     edge.waitingReaders.set(response, endWait);
   });
