@@ -6,7 +6,14 @@ import type { Keep } from "../shared/closing.js";
 
 export const CLUSTER: ClusterOptions = {
   durability: "os",
-  buckets: { merged: { type: "redis" } },
+  buckets: {
+    merged: { type: "redis" },
+    counters: { type: "counter" },
+    sets: { type: "set" },
+    maps: { type: "map" },
+    rows: { type: "row" },
+    watched: { feed: true },
+  },
   redis: { keys: "exact", rules: [{ keys: "merged:*", bucket: "merged" }] },
 };
 
@@ -91,7 +98,77 @@ async function wholeScan(redis: Redis, { key, size }: Element): Promise<void> {
   expect(words >= 2 * size);
 }
 
+const POPULAR_IN_FLIGHT = 64;
+const WATCHING_CLIENTS_MAX = 10;
+const MINIMAL = { return: "minimal" } as const;
+
+async function fillInParts(size: number, fill: (names: string[]) => Promise<unknown>): Promise<void> {
+  for (let from = 0; from < size; from += ELEMENTS_PER_FILL) {
+    await fill(Array.from({ length: Math.min(ELEMENTS_PER_FILL, size - from) }, (_, index) => nameOf(from + index)));
+  }
+}
+
+/** Up to ten clients watch these keys, each key once. A call puts one key, and waits until its watch has the value. */
+async function prepareWatchedPut({ db, newClient, keep }: Clients, keys: number, row: string): Promise<Call> {
+  const clients = Array.from({ length: Math.min(keys, WATCHING_CLIENTS_MAX) }, newClient);
+  const watches = Array.from({ length: keys }, (_, index) =>
+    (clients[index % clients.length] as MurmurClient).bucket("watched").watch(`${row}:${index}`),
+  );
+  keep({ close: async () => void (await Promise.all(watches.map((watch) => watch.return()))) });
+  await Promise.all(watches.map((watch) => watch.next()));
+  return async (serial) => {
+    const seen = watches[serial % keys]?.next();
+    const [change] = await Promise.all([seen, db.bucket("watched").put(`${row}:${serial % keys}`, serial)]);
+    expect(change?.value?.kind === "put");
+  };
+}
+
+const CLIENT_CASES: readonly Case[] = [
+  { name: "client/watched-put", sizes: [1, 100, 5000], prepare: prepareWatchedPut },
+  {
+    name: "client/popular-set",
+    sizes: ELEMENTS,
+    inFlight: POPULAR_IN_FLIGHT,
+    async prepare({ db }, size, row) {
+      const sets = db.bucket("sets");
+      await fillInParts(size, (names) => sets.addTo(row, names, MINIMAL));
+      return (serial) => sets.addTo(row, nameOf(serial % size), MINIMAL);
+    },
+  },
+  {
+    name: "client/map-field",
+    sizes: ELEMENTS,
+    async prepare({ db }, size, row) {
+      const assign = (names: readonly string[], value: number) =>
+        db.bucket("maps").editMap(row, { set: Object.fromEntries(names.map((name) => [name, value])) }, MINIMAL);
+      await fillInParts(size, (names) => assign(names, 0));
+      return (serial) => assign([nameOf(serial % size)], serial);
+    },
+  },
+  {
+    name: "client/increment-with-id",
+    sizes: [1, KEYS],
+    inFlight: POPULAR_IN_FLIGHT,
+    async prepare({ db }, counters, row) {
+      // Each counter gets a thousand ids, so that the cost of a call does not grow with the length of the run.
+      const keyOf = (serial: number) => `${row}:${Math.floor(serial / (1000 * counters))}:${serial % counters}`;
+      return (serial) => db.bucket("counters").add(keyOf(serial), 1, { idempotencyKey: true });
+    },
+  },
+  {
+    name: "client/burst-of-pages",
+    sizes: [10, 400],
+    async prepare({ db }, pages, row) {
+      const keys = Array.from({ length: pages }, (_, index) => `${row}:${index}`);
+      await db.batch({ writes: keys.map((key) => ({ bucket: "rows", key, sort: "a", value: 1 })), partial: false });
+      const read = async (key: string) => expect((await db.bucket("rows").range(key, { limit: 5 })).cells.length === 1);
+      return () => Promise.all(keys.map(read));
+    },
+  },
+];
+
 export const CASES: readonly Case[] = [
+  ...CLIENT_CASES,
   ...onCollection("hget", "HSET", async (redis, { key, name }) => expect((await redis.hget(key, name)) === "1")),
   ...onCollection("hscan-10", "HSET", (redis, { key }) => redis.hscan(key, 0, "COUNT", 10)),
   ...onCollection("whole-hscan", "HSET", wholeScan),
