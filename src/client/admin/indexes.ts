@@ -17,6 +17,9 @@ interface IndexesResponse {
   readonly indexes: readonly (Omit<ListedIndex, Figure> & { readonly nodes: readonly Pick<ListedIndex, Figure>[] })[];
 }
 
+const NOT_UNIQUE =
+  'an index cannot be unique, because each replica keeps its own; claim each value as a key of a bucket with `writes: agreed`, as in the recipe "Making a field unique later" of docs/data-modelling.md';
+
 const FIRST_PAUSE_MS = 10;
 const PAUSE_MS_MAX = 500;
 
@@ -35,6 +38,7 @@ export async function createIndex(
   fields: readonly string[],
   options: CreateIndexOptions,
 ): Promise<AdminResult> {
+  if (Object(options).unique) throw badRequest(`createIndex: ${NOT_UNIQUE}`);
   const call = new AdminCall(deps, "createIndex", bucket, options, ["wait"]);
   checkBucket(bucket);
   checkIndex(call, name, fields);

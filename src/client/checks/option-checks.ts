@@ -10,6 +10,7 @@ import { foreignSetting } from "../../util/foreign-settings.js";
 import { nearestName } from "../../util/text.js";
 import { badRequest } from "../errors.js";
 import { wrongType } from "../explanations/call-errors.js";
+import { INCREMENTS_OF_CELLS } from "../explanations/type-advice.js";
 import type { ChangesOptions, FollowOptions, WatchOptions } from "../feed/types.js";
 import type { PublishOptions, SubscribeOptions } from "../messaging/types.js";
 import type { SessionOptions } from "../sessions/types.js";
@@ -395,6 +396,7 @@ function settingRemedy(call: MethodName, name: string): string | undefined {
 function remedyWithoutOption(call: MethodName, name: string, meaning: Meaning): string {
   const ours = OUR_OPTIONS[meaning];
   if ((call === "changes" || call === "watch") && ours[0] === "consistency") return "a feed always reads at QUORUM";
+  if (call === "addMany" && meaning === "cell") return INCREMENTS_OF_CELLS;
   if (call === "getMany" && meaning === "cell") return "name each cell in the list, as { key, sort }";
   if (call === "deleteAll" && meaning === "cell") return "it deletes whole rows, and deleteAllCells some cells of one";
   if (call === "batch") return `give ${ours[0]} to each item that needs it`;

@@ -14,6 +14,13 @@ const CALLS_OF: Readonly<Record<Kind, string>> = {
   map: "maps: change them with editMap(), and read them with fields() or field()",
 };
 
+const REDIS_KEYS =
+  "the keys of Redis clients: change their counters, sets and hashes through the Redis protocol, as with INCRBY, SADD or HSET";
+
+export const INCREMENTS_OF_CELLS =
+  "addMany addresses no cells; use db.batch({ writes: [{ bucket, key, sort, op: { add: 1 } }] }), or add(key, 1, { sort })";
+const WITHOUT_CELL = /\bsort is missing: /;
+
 const KINDS_OF: Readonly<Record<string, readonly Kind[]>> = {
   put: ["value"],
   create: ["value"],
@@ -53,6 +60,7 @@ export function withTypeAdvice(
 ): string {
   const needed = KINDS_OF[call];
   if (needed === undefined || (code !== "bad-request" && code !== "type-mismatch")) return detail;
+  if (call === "addMany" && WITHOUT_CELL.test(detail)) return `this bucket holds rows: ${INCREMENTS_OF_CELLS}`;
 
   const wordsOfNode = status === undefined ? "" : withBlankQuotes(detail);
   const [, cells, type] = WRONG_VERB.exec(wordsOfNode) ?? [];
@@ -60,7 +68,7 @@ export function withTypeAdvice(
   const held = told ?? knownType;
   if (held === undefined || needed.includes(kindOf(held))) return detail;
 
-  const advice = `this bucket holds ${CALLS_OF[kindOf(held)]}`;
+  const advice = `this bucket holds ${held === "redis" && needed[0] !== "value" ? REDIS_KEYS : CALLS_OF[kindOf(held)]}`;
   if (told === undefined) return `${detail} (${advice})`;
   if (call === "put") return advice;
   const ofType = cells === undefined ? `type: '${needed[0]}'` : `type: 'row', cells: '${needed[0]}'`;

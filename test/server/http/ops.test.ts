@@ -115,7 +115,7 @@ test("a body that is no JSON object, or too large, is refused before the store i
     assert.match(got.json.detail as string, detail);
     assert.equal(got.json.mayHaveApplied, false);
   }
-  assert.match((await post(`${HOME}?ttl=1s`, { add: 1 })).json.detail as string, /a post takes w, timeout/);
+  assert.match((await post(`${HOME}?ttl=1s`, { add: 1 })).json.detail as string, /a post takes consistency, timeout/);
   assert.equal(edge.store.writes.length, written);
   assert.equal(edge.server !== undefined && (await post(HOME, { add: 1 })).status, 200);
 });

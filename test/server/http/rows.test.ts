@@ -109,7 +109,7 @@ test("a wrong range is refused with the reason, and a failed one is a problem", 
       "DELETE",
       `${RANGE}?r=ALL`,
       400,
-      /unknown parameter "r": a range-delete takes from, to, prefix, limit, clear, w, timeout/,
+      /unknown parameter "r": a range-delete takes from, to, prefix, limit, clear, consistency, timeout/,
     ],
     ["DELETE", `${RANGE}?limit=1001`, 400, /limit takes a number from 1 to 1000/],
   ] as const) {
