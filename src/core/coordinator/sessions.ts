@@ -44,12 +44,16 @@ const NO_HEDGE: Hedge = { after: { kind: "never" }, budgetPercent: 0 };
 
 /** What a session has seen once it has got this view. The context of a view with too many actors is empty. */
 export function seenIn(view: View): Seen {
-  return isEmptyContext(view.context) && hasValue(view) ? ALL_REPLICAS : view.context;
+  return isEmptyContext(historyIn(view)) && hasValue(view) ? ALL_REPLICAS : historyIn(view);
+}
+
+function historyIn({ history, context }: View): Context {
+  return history ?? context;
 }
 
 /** Whether the outcome of an ordinary read is also that of the read in its session. */
 export function isFinal(deps: CoordinatorDeps, { bucket, seen }: ReadRequest, outcome: ReadOutcome): boolean {
-  return seen === undefined || !outcome.ok || hasAllSeen(outcome.view.context, seen, deps.latticeOf(bucket).blind);
+  return seen === undefined || !outcome.ok || hasAllSeen(historyIn(outcome.view), seen, deps.latticeOf(bucket).blind);
 }
 
 /** Makes a read by `read`, and asks further if its session has seen more. */
@@ -136,7 +140,7 @@ function viewOf(deps: CoordinatorDeps, bucket: string, state: unknown): View {
 }
 
 function isInState(deps: CoordinatorDeps, bucket: string, state: unknown, seen: Seen): boolean {
-  return hasAllSeen(viewOf(deps, bucket, state).context, seen, deps.latticeOf(bucket).blind);
+  return hasAllSeen(historyIn(viewOf(deps, bucket, state)), seen, deps.latticeOf(bucket).blind);
 }
 
 function catchUp(deps: CoordinatorDeps, request: ReadRequest, seen: Seen, done: (found: CaughtUp) => void): void {

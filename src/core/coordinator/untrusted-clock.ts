@@ -3,7 +3,7 @@
  * expiry. The rest goes on, so that a node which is cut off stays writable. See core/membership/jump-round.ts.
  */
 import type { Level } from "../config/limits.js";
-import type { Op } from "../crdt/operation.js";
+import { expiryOf, NEVER_MS, type Op } from "../crdt/operation.js";
 import type { AnyEdit } from "../crdt/redis/redis-dependent-edits.js";
 import { type Failure, failureBeforeSending } from "./requests.js";
 
@@ -16,10 +16,11 @@ export function untrustedClockFailure(level: Level): Failure {
 
 export function setsExpiry(op: Op): boolean {
   if (op.kind === "put") return op.expiresAtMs !== undefined;
-  return op.kind === "edit-redis" && op.edits.some((edit) => expiryOf(edit) !== undefined);
+  if (op.kind === "edit-redis") return op.edits.some((edit) => expiryOfEdit(edit) !== undefined);
+  return (expiryOf(op)?.atMs ?? NEVER_MS) !== NEVER_MS;
 }
 
-function expiryOf(edit: AnyEdit): number | undefined {
+function expiryOfEdit(edit: AnyEdit): number | undefined {
   if (edit.kind === "set") return edit.expiresAtMs;
   return edit.kind === "expire" || edit.kind === "get-expire" ? edit.atMs : undefined;
 }

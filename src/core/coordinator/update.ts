@@ -57,7 +57,8 @@ type Reason = Exclude<UpdateResult["status"], Updated["status"] | "refused"> | R
  *
  * Some changes need more than one replica's state: a delete covers all that was acknowledged, not only what one replica
  * knows. For these a quorum is read first (read.ts), and the merged state is sent along. The same is done if the
- * replica has no copy of the record (`OtherReplicas`), or refuses the change because of a state that may be stale.
+ * replica has no copy of the record (`OtherReplicas`), or refuses the change or is unsure of its expiry because of a state
+ * that may be stale.
  */
 export class UpdatePath {
   /** Replicas that were asked, and may have made the change. */
@@ -239,6 +240,7 @@ export class UpdatePath {
     }
     this.undecided.delete(replica);
     if (result?.status === "absent" && !change.hasRead) return this.readOtherReplicas(replica, change);
+    if (result?.status === "unsure" && !change.hasRead) return this.onUnsure(replica, change);
     this.calls.setState(replica, "failed");
     if (result?.status === "refused") return this.onRefused(replica, change, result);
     const reason = result?.status ?? (reply.kind === "refused" ? reply.reason : "malformed");
@@ -248,6 +250,16 @@ export class UpdatePath {
     const isBusy = reason === "overloaded" || isOverload(reply);
     if (isBusy && !this.deps.budget.spend()) this.giveUp();
     else this.askNext(change);
+  }
+
+  /**
+   * A replica that has missed an extension would begin a new life, and one that has missed a delete would keep a deadline
+   * that has ended. Levels below a majority accept that, and stay writable without a read.
+   */
+  private onUnsure(replica: NodeId, change: KeyChange): void {
+    if (!this.needsMajority) return this.askOne(replica, { ...change, hasRead: true });
+    this.candidates.unshift(replica);
+    this.readFirst(this.deps.latticeOf(this.request.bucket), change);
   }
 
   /**

@@ -423,7 +423,8 @@ function isReset({ shards, pending }: Counter): boolean {
   return pending.length === 0 && areReset(shards);
 }
 
-function contextOf({ shards, seenPending }: Counter): Context {
+/** The context of all changes of a counter. */
+export function contextOf({ shards, seenPending }: Counter): Context {
   return joinContexts(contextOfShards(shards), seenPending);
 }
 

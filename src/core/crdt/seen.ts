@@ -12,6 +12,7 @@
 
 import {
   type Context,
+  covers,
   decodeContext,
   EMPTY_CONTEXT,
   encodeContext,
@@ -20,6 +21,7 @@ import {
   joinContexts,
   lastStampOf,
 } from "./causal-context.js";
+import { isInHistory } from "./lives/aliases.js";
 import { compareStamps } from "./stamp.js";
 
 /** Stands for a context that was too large to keep. Only the merged state of all replicas is known to include it. */
@@ -78,7 +80,12 @@ export function joinSeen(a: Seen, b: Seen): Seen {
  */
 export function hasAllSeen(context: Context, seen: Seen, isRegister: boolean): boolean {
   if (seen === ALL_REPLICAS) return false;
-  if (!isRegister) return includes(context, seen);
+  if (!isRegister) return includes(context, seen) || includesByAliases(context, seen);
   const [present, wanted] = [lastStampOf(context), lastStampOf(seen)];
   return wanted === undefined || (present !== undefined && compareStamps(present, wanted) >= 0);
+}
+
+/** A key that expires keeps no context of its former lives, but it knows the last change of each replica. */
+function includesByAliases(context: Context, { vector, dots }: Context): boolean {
+  return [...vector, ...dots].every((stamp) => covers(context, stamp) || isInHistory(context, stamp));
 }

@@ -7,11 +7,12 @@
  *   register  a tombstone with the stamp and the expiry of the value. Of two equal stamps the higher bytes win.
  *   siblings  the context without the values.
  *   redis     a tombstone that ends the expired lives.
+ *   counter, set and map   the context without the lives.
  *
- * Counters, sets and maps do not expire, and an agreed state changes only by agreement.
+ * An agreed state changes only by agreement.
  */
 import { equalBytes, MalformedBytes } from "../../util/bytes.js";
-import { mayHaveIds } from "./idempotency/idempotency.js";
+import { hasLives, mayHaveIds } from "./idempotency/idempotency.js";
 import { redis } from "./redis/redis.js";
 import { splitAt } from "./redis/redis-lives.js";
 import { isExpiringRegister, type Register, register, tombstoneOf } from "./register.js";
@@ -36,7 +37,7 @@ export function strippedState(lattice: AnyLattice, encoded: Uint8Array): Uint8Ar
 
 /** Like `strippedState`, but only for a state whose values have all expired by `nowMs`. */
 function strippedBy(lattice: AnyLattice, encoded: Uint8Array, nowMs: number): Uint8Array | undefined {
-  const removalOf = REMOVALS.get(lattice.name);
+  const removalOf = removalFor(lattice, encoded);
   if (removalOf === undefined) return undefined;
   const state = lattice.decode(encoded);
   if (lattice.isAbsent(state, BEFORE_ALL_EXPIRIES) || !lattice.isAbsent(state, nowMs)) return undefined;
@@ -48,7 +49,7 @@ function strippedBy(lattice: AnyLattice, encoded: Uint8Array, nowMs: number): Ui
 
 /** A register stripped if it has expired by `nowMs`, and otherwise `encoded` ITSELF. This is for readers, not for storing. */
 export function strippedIfExpired(lattice: AnyLattice, encoded: Uint8Array, nowMs: number): Uint8Array {
-  if (!isExpiringRegister(encoded) && !mayHaveIds(encoded)) return encoded;
+  if (hasLives(encoded) || (!isExpiringRegister(encoded) && !mayHaveIds(encoded))) return encoded;
   return unlessMalformed(() => strippedBy(lattice, encoded, nowMs)) ?? encoded;
 }
 
@@ -71,7 +72,7 @@ interface Replacement {
 /** Whether a write does nothing but strip values that have expired by `nowMs`. */
 export function isOnlyStripping(lattice: AnyLattice, write: Replacement, nowMs: number): boolean {
   const { after } = write;
-  if (after === undefined || !REMOVALS.has(lattice.name)) return false;
+  if (after === undefined || removalFor(lattice, after) === undefined) return false;
   const stripped = unlessMalformed(() => {
     const before = lattice.isAbsent(lattice.decode(after), BEFORE_ALL_EXPIRIES) ? write.before() : undefined;
     return before && strippedBy(lattice, before, nowMs);
@@ -96,6 +97,14 @@ const REMOVALS = new Map<string, RemovalOf>([
   [siblings.name, removalOfSiblings],
   [redis.name, removalOfRedis],
 ]);
+
+function removalFor(lattice: AnyLattice, encoded: Uint8Array): RemovalOf | undefined {
+  return hasLives(encoded) ? removalOfLives : REMOVALS.get(lattice.name);
+}
+
+function removalOfLives(lattice: AnyLattice, state: unknown): unknown {
+  return lattice.lives?.endAll?.(state);
+}
 
 function removalOfRegister(lattice: AnyLattice, state: unknown): Register {
   const stamp = lattice.lastStamp(state);

@@ -9,7 +9,7 @@ import { bytesToMapKey, MalformedBytes, Reader, type Writer } from "../../util/b
 import { DIGEST_BYTES } from "../../util/hash.js";
 import { type Context, encodeContext, readContext } from "../crdt/causal-context.js";
 import { MAP_DEPTH_MAX } from "../crdt/map-fields.js";
-import { BODY_BYTES, type EditMap, ID_BYTES, type Op } from "../crdt/operation.js";
+import { BODY_BYTES, type EditMap, expiryOf, ID_BYTES, type Op } from "../crdt/operation.js";
 import type { AnyEdit } from "../crdt/redis/redis-dependent-edits.js";
 import { RANGE_KINDS } from "../crdt/redis/redis-range.js";
 import { bytesOfText, COLLECTIONS, EXPIRE_WHEN, RESPONSE_STATUSES } from "../crdt/redis/redis-value.js";
@@ -144,6 +144,8 @@ const redisEdit = variant("kind", {
 
 export const redisResponses = list(struct({ status: oneOf(RESPONSE_STATUSES), text: optional(binary) }));
 
+export const expiry = struct({ atMs: u53, isDefault: bool });
+
 /** The operations on a single value. */
 export const VALUE_OPS = { put: { contentType: longText, value: bytes, expiresAtMs: optional(u53) }, delete: {} };
 const OPS = {
@@ -152,12 +154,33 @@ const OPS = {
   "edit-set": setEdits,
   "edit-map": mapEdits(MAP_DEPTH_MAX - 1),
   "edit-redis": { nowMs: u53, edits: list(redisEdit) },
+  touch: { expiry },
 };
 
-export const op = checked<Op>(variant("kind", OPS), TWICE, changesFieldsOnce);
+const plainOp = checked<Op>(variant("kind", OPS), TWICE, changesFieldsOnce);
 
+/** This byte and the expiry precede a change of a counter, set or map that has one. No kind has this number. */
+const WITH_EXPIRY = 255;
+
+export const op: Field<Op> = byHand(plainOp, {
+  write(writer, value) {
+    const own = value.kind === "touch" ? undefined : expiryOf(value);
+    if (own !== undefined) expiry.write(writer.u8(WITH_EXPIRY), own);
+    plainOp.write(writer, value);
+  },
+  read(reader) {
+    if (!reader.skipIf(WITH_EXPIRY)) return plainOp.read(reader);
+    const own = expiry.read(reader);
+    const value = plainOp.read(reader);
+    if (value.kind === "add" || value.kind === "edit-set" || value.kind === "edit-map")
+      return { ...value, expiry: own };
+    throw new MalformedBytes("an expiry of an operation that takes none");
+  },
+});
+
+/** Writes an operation without the expiry of a counter, set or map. */
 export function writeOp(writer: Writer, value: Op): void {
-  op.write(writer, value);
+  plainOp.write(writer, value);
 }
 
 /** The approximate size of a change. */
@@ -171,6 +194,7 @@ export function bytesOfOp(op: Op): number {
       return op.value.length + op.contentType.length;
     case "delete":
     case "add":
+    case "touch":
       return SMALL_OP_BYTES;
     case "edit-set":
       return op.add.concat(op.remove).reduce((sum, element) => sum + element.length, SMALL_OP_BYTES);

@@ -3,7 +3,7 @@ import { REDIS_SEEDS_FROM } from "../../../src/sim/script/draw-redis.js";
 import type { Mutant } from "./mutant.js";
 
 const REDIS = "core/crdt/redis/redis.js";
-const LIVES = "core/crdt/redis/redis-lives.js";
+const SURPLUS = "core/crdt/lives/surplus.js";
 const ENDS = "core/repair/collection/expired-lives.js";
 
 export const LIFE_MUTANTS: readonly Mutant[] = [
@@ -25,7 +25,7 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
   {
     name: "expired-lives-pile-up",
     defect: "a replica keeps all expired lives while another one is down",
-    edits: [{ file: LIVES, find: "index >= FIRST_KEPT", replace: "false" }],
+    edits: [{ file: SURPLUS, find: "index >= FIRST_KEPT", replace: "false" }],
     killedBy: ["core/crdt/redis/redis-lives.test", "stays small for a day"],
   },
   {

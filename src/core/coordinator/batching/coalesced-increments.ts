@@ -21,6 +21,7 @@
 import { bytesToMapKey } from "../../../util/bytes.js";
 import { ExactSum } from "../../../util/exact-sum.js";
 import { timeLeftMs } from "../../../util/request-time.js";
+import { type Expiry, expiryOf, NEVER_MS } from "../../crdt/operation.js";
 import type { Cancel } from "../../ports.js";
 import { type CoordinatorDeps, isAgreed } from "../deps.js";
 import { hereOf, locate } from "../locate.js";
@@ -216,13 +217,17 @@ export class CoalescedIncrements {
     const cancel = this.watch(increments, untilMs, nowMs);
     const [{ request }] = increments as [Increment];
     this.underWay.set(name, (this.underWay.get(name) ?? 0) + 1);
-    write(deps, { ...request, op: { kind: "add", by: amount.total }, timeoutMs }, (outcome) => {
-      this.onWritten(name);
-      cancel();
-      const isTooLarge = !outcome.ok && outcome.failure.kind === "out-of-range" && increments.length > 1;
-      if (isTooLarge) this.writeEach(increments);
-      else this.finish(increments, () => outcome);
-    });
+    write(
+      deps,
+      { ...request, op: { kind: "add", by: amount.total, expiry: latestExpiryOf(increments) }, timeoutMs },
+      (outcome) => {
+        this.onWritten(name);
+        cancel();
+        const isTooLarge = !outcome.ok && outcome.failure.kind === "out-of-range" && increments.length > 1;
+        if (isTooLarge) this.writeEach(increments);
+        else this.finish(increments, () => outcome);
+      },
+    );
   }
 
   private onWritten(name: string): void {
@@ -282,11 +287,27 @@ function unsent({ kind, detail }: { readonly kind: "unavailable" | "overloaded";
   return ({ level }: WriteRequest): WriteOutcome => ({ ok: false, failure: failureBeforeSending(kind, level, detail) });
 }
 
+/** The increments of one sum have the same kind of expiry, and a counter keeps the latest of their deadlines anyway. */
+function latestExpiryOf(increments: readonly Increment[]): Expiry | undefined {
+  let latest: Expiry | undefined;
+  for (const { request } of increments) {
+    const expiry = expiryOf(request.op);
+    if (expiry !== undefined && expiry.atMs >= (latest?.atMs ?? 0)) latest = expiry;
+  }
+  return latest;
+}
+
+/** A permanent counter refuses only some kinds of expiry, so those must not be summed with the others. */
+function kindOfExpiry(expiry: Expiry | undefined): string {
+  if (expiry === undefined) return "";
+  return expiry.atMs === NEVER_MS ? "never" : expiry.isDefault ? "default" : "named";
+}
+
 function bytesOf({ key }: WriteRequest): number {
   return key.length + INCREMENT_BYTES;
 }
 
 /** The name under which increments are summed. It is unique, because names of buckets and levels have no slash. */
-function sumNameOf({ bucket, key, level }: WriteRequest): string {
-  return `${bucket}/${level}/${bytesToMapKey(key)}`;
+function sumNameOf({ bucket, key, level, op }: WriteRequest): string {
+  return `${bucket}/${level}/${kindOfExpiry(expiryOf(op))}/${bytesToMapKey(key)}`;
 }

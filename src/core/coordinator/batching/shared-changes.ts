@@ -25,6 +25,7 @@ import type { CoordinatorDeps } from "../deps.js";
 import { storageKeyOf } from "../locate.js";
 import { type FailureKind, failureBeforeSending, type WriteOutcome, type WriteRequest } from "../requests.js";
 import { SLICE_WEIGHT, weightOf } from "../slicing.js";
+import { setsExpiry } from "../untrusted-clock.js";
 import type { WaitingClient } from "../waiting-client.js";
 import { type Groupable, groupsOf } from "./change-groups.js";
 
@@ -71,6 +72,8 @@ const CAUSED_BY_ONE: readonly FailureKind[] = [
   "out-of-range",
   "id-reused",
   "too-many-ids",
+  "permanent-key",
+  "expired",
 ];
 const HAS_LEFT = "the client has left while this change waited; nothing was done";
 /** At these levels the read before a removal needs no more replicas than the write itself. */
@@ -223,12 +226,13 @@ function changeOf(deps: CoordinatorDeps, { request, stored, requester, done }: O
 
 /**
  * What the changes of one write have in common. Additions stay apart from removals where they would lose by the company:
- * below a majority they need no read, and with an id they may be sent to a second replica.
+ * below a majority they need no read, and with an id they may be sent to a second replica. An expiry may be refused
+ * for the whole write.
  */
 function kindOf({ op, level, id, seen }: WriteRequest, removesLatest: boolean, checkedAtVersion: number): string {
   const isApart = removesLatest && (id !== undefined || !WITH_MAJORITY.includes(level));
   const session = seen === undefined ? "none" : `:${seenText(seen)}`;
-  return `${op.kind}/${level}/${id !== undefined}/${isApart}/${checkedAtVersion}/${session}`;
+  return `${op.kind}/${level}/${id !== undefined}/${isApart}/${setsExpiry(op)}/${checkedAtVersion}/${session}`;
 }
 
 function requestOf(group: Group, nowMs: number): WriteRequest {

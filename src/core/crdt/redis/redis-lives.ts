@@ -9,6 +9,7 @@
  * core/repair/collection/ stores one, after it has asked all replicas. Until then `withoutSurplus` bounds the state.
  */
 import { NO_BYTES } from "../../../util/bytes.js";
+import { surplusAmong } from "../lives/surplus.js";
 import type { WrittenRegister } from "../register.js";
 import { compareStamps, type Stamp, stampAfter } from "../stamp.js";
 import { BOTTOM, bytesOf, type Entry, EXPIRY, type Item, type RedisState } from "./redis-state.js";
@@ -121,32 +122,15 @@ export function withItems(entries: readonly Entry[], stays: (item: Item, name: s
   return left;
 }
 
-/**
- * So many of the first hidden lifetimes stay, beside the latest one. They are the ones that an absent replica knows and
- * may have extended, and its increments would go with the items to which it has added them.
- */
-const FIRST_KEPT = 7;
-/** No further lifetime stays once the hidden ones have so many bytes. */
-const ENOUGH_BYTES = 256 * 1024;
-/** A key of the default size stays whole, and the largest key still fits into a frame beside what it hides. */
-const HIDDEN_BYTES_MAX = 5 * 1024 * 1024;
-
 /** The hidden lifetimes that a replica gives up. `bytesIn` gives the size of the entries of one. */
 export function surplusOf(
   { base }: RedisState,
   hidden: readonly Lifetime[],
   bytesIn: (lifetime: Lifetime) => number,
 ): Lifetime[] {
-  let keptBytes = 0;
-  return hidden.filter((lifetime, index) => {
-    // Only a tombstone could remove the value of a SET.
-    if (index === 0 && base?.tombstone === false) return false;
-    if ((index >= FIRST_KEPT && index < hidden.length - 1) || keptBytes >= ENOUGH_BYTES) return true;
-    const bytes = bytesIn(lifetime);
-    if (keptBytes + bytes > HIDDEN_BYTES_MAX) return true;
-    keptBytes += bytes;
-    return false;
-  });
+  // Only a tombstone could remove the value of a SET.
+  const isOfSet = (lifetime: Lifetime) => lifetime === hidden[0] && base?.tombstone === false;
+  return surplusAmong(hidden, (lifetime) => (isOfSet(lifetime) ? 0 : bytesIn(lifetime)));
 }
 
 export function isWithin(life: Stamp, { first, last }: Lifetime): boolean {
