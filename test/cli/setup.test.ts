@@ -59,10 +59,12 @@ test("init --hosts makes a folder for each host with which its node can start, a
     assert.match(String(cert), /^-----BEGIN CERTIFICATE/);
     assert.match(String(key), /^-----BEGIN PRIVATE KEY/);
     const [token, ...others] = parseTokens(readFileSync(join(folder, "hosts", host, "tokens"), "utf8"), "tokens");
-    assert.deepEqual([token?.hash, others.length], [hashOfToken(stdout.trim()), 0], String(index));
+    assert.equal(token?.hash, hashOfToken(stdout.trim()), String(index));
+    const hash = hashOfToken(readFileSync(join(folder, "hosts", host, "backup.token"), "utf8").trim());
+    assert.deepEqual(others, [{ id: "backup", hash, grants: [{ role: "backup", buckets: undefined }] }]);
   }
   const exposed = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter(
-    (name) => /\.key$|tokens$/.test(name) && (statSync(join(folder, name)).mode & 0o077) !== 0,
+    (name) => /\.key$|tokens?$/.test(name) && (statSync(join(folder, name)).mode & 0o077) !== 0,
   );
   if (process.platform !== "win32") assert.deepEqual(exposed, []);
   assert.ok(!readdirSync(join(folder, "hosts", "db1", "tls")).includes("ca.key"), "the key of the authority stays");

@@ -23,6 +23,7 @@ import {
   mistakeLine,
   parseClusterFile,
 } from "../../server/cluster-file/cluster-file.js";
+import { isAdministration } from "../../server/edge/tokens.js";
 import { tryParseJson } from "../../util/exact-json.js";
 import { authority, isLocalUrl, mayHaveSecret, withoutSecrets } from "../../util/network.js";
 import { BACKGROUND_TIMEOUT_MS, PRIORITY_HEADER, type RequestPriority } from "../../util/priority.js";
@@ -186,7 +187,7 @@ export class Cluster {
     // The routes take time to load, and most nodes have no port of their own for administration.
     const rules = adminUrl === undefined ? undefined : await import("../../server/http/access-rules.js");
     return axios.request<Buffer>({
-      baseURL: rules?.permissionFor(request.method, request.path)?.role === "admin" ? (adminUrl as string) : url,
+      baseURL: isAdministration(rules?.permissionFor(request.method, request.path)?.role) ? (adminUrl as string) : url,
       url: request.path,
       method: request.method,
       params: request.query,

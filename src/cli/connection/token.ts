@@ -3,6 +3,7 @@
  * itself, because every user of a machine can see the words of a command.
  */
 
+import { existsSync } from "node:fs";
 import { readSecret } from "../../server/system/secret-files.js";
 import { isLocalUrl } from "../../util/network.js";
 import { failure, usage } from "../exit.js";
@@ -10,9 +11,17 @@ import { invocation, perInvocation } from "../invocation.js";
 
 const given = perInvocation<{ file?: string; token?: string | undefined }>(() => ({}));
 
+/** The file beside the cluster file from which `murmur backup` takes its token, unless it is given another. */
+export const BACKUP_TOKEN_FILE = "backup.token";
+
 /** Takes the token from the file of `--token-file`. This is called before the command runs. */
 export function useTokenFile(path: string): void {
   given().file = path;
+}
+
+/** Takes the token from this file if it exists, and the user has given no token. */
+export function useDefaultTokenFile(path: string): void {
+  if (given().file === undefined && presentedToken() === undefined && existsSync(path)) useTokenFile(path);
 }
 
 /** The access token of the command, or undefined if it has none. */

@@ -3,14 +3,15 @@
  *
  * On the operator's machine there is a folder for each host, which is copied to that host as it is:
  *
- *     cluster.yaml  tokens  tls/ca.crt  tls/ca.key          the operator's own
- *     hosts/a/      cluster.yaml  tokens  tls/ca.crt  tls/node.crt  tls/node.key
+ *     cluster.yaml  tokens  backup.token  tls/ca.crt  tls/ca.key          the operator's own
+ *     hosts/a/      cluster.yaml  tokens  backup.token  tls/ca.crt  tls/node.crt  tls/node.key
  *
  * If the paths in `security.tls` have `{id}`, no such folders are needed: the files of all nodes are beside each other.
  */
 import { existsSync } from "node:fs";
 import { dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
 import { type ClusterConfig, type NodeConfig, nodeUri, type TlsFiles, tlsFilesOf } from "../../core/config/cluster.js";
+import { BACKUP_TOKEN_FILE } from "../connection/token.js";
 import { usage } from "../exit.js";
 import { certificatesIn, type NodeNames, urisOf } from "./certificate-facts.js";
 
@@ -66,7 +67,8 @@ function isInside(path: string): boolean {
 export function commonFiles(config: ClusterConfig, path: string): string[] {
   const { security, buckets, defaults } = config;
   const merges = [defaults, ...buckets.values()].map(({ mergeFile }) => mergeFile);
-  const named = [path, security.tls?.ca, security.tokensFile, security.secretFile, ...merges];
+  const backupToken = [join(dirname(path), BACKUP_TOKEN_FILE)].find((file) => existsSync(file));
+  const named = [path, security.tls?.ca, security.tokensFile, security.secretFile, backupToken, ...merges];
   const paths = named.flatMap((file) => (file === undefined ? [] : relative(resolve(dirname(path)), resolve(file))));
   return [...new Set(paths)].filter(isInside);
 }

@@ -8,6 +8,7 @@ import type { TlsFiles } from "../../core/config/cluster.js";
 import { mistakeLine, parseClusterFile } from "../../server/cluster-file/cluster-file.js";
 import { defaultReplication } from "../../server/cluster-file/rules.js";
 import { projectAt } from "../connection/project.js";
+import { BACKUP_TOKEN_FILE } from "../connection/token.js";
 import { EXIT, type ExitCode, usage } from "../exit.js";
 import { printJson, say, shown } from "../output/terminal.js";
 import { copyCommand, issuedJson, sayToken } from "./certs.js";
@@ -29,7 +30,7 @@ export async function initHosts(options: InitHostsOptions): Promise<ExitCode> {
   const hosts = options.hosts.split(",").map((host) => host.trim().replace(/^\[(.*)\]$/, "$1"));
   const twice = hosts.find((host, index) => hosts.indexOf(host) !== index);
   if (twice !== undefined) throw usage(`--hosts names ${shown(twice)} twice; each host has one node`);
-  const existing = [FILE, "tokens", "tls", HOSTS].find((name) => existsSync(name));
+  const existing = [FILE, "tokens", BACKUP_TOKEN_FILE, "tls", HOSTS].find((name) => existsSync(name));
   if (existing !== undefined) {
     const remedy = "`murmur certs` makes what a cluster.yaml lacks; for a new cluster, use an empty folder";
     throw usage(`there is a ${existing} in this folder already, and nothing was written; ${remedy}`);
@@ -42,7 +43,7 @@ export async function initHosts(options: InitHostsOptions): Promise<ExitCode> {
     throw usage(`nothing was written:\n${sentences.join("\n")}`);
   }
   writeFileSync(FILE, text, { flag: "wx", mode: 0o600 });
-  const issued = await issueFiles(config, config.security.tls as TlsFiles, FILE, undefined);
+  const issued = await issueFiles(config, config.security.tls as TlsFiles, FILE, undefined, true);
   keepOutputPrivate();
   if (options.json) printJson({ file: FILE, cluster: name, ...issuedJson(issued) });
   else tell(name, issued);

@@ -6,9 +6,10 @@ import { createPrivateKey, type KeyObject, type X509Certificate } from "node:cry
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, join, relative, resolve, sep } from "node:path";
 import type { ClusterConfig, TlsFiles } from "../../core/config/cluster.js";
-import { hashOfToken, newToken, tokenLine } from "../../server/edge/tokens.js";
+import { hashOfToken, newToken, type Role, tokenLine } from "../../server/edge/tokens.js";
 import { readSecret } from "../../server/system/secret-files.js";
 import { dayOf, isIssuer, NEW_AUTHORITY, notAfterMs } from "../../server/system/tls.js";
+import { BACKUP_TOKEN_FILE } from "../connection/token.js";
 import { failure } from "../exit.js";
 import {
   caExpiryOf,
@@ -61,6 +62,7 @@ export async function issueFiles(
   tls: TlsFiles,
   path: string,
   change: AuthorityChange,
+  isNewCluster = false,
 ): Promise<IssuedFiles> {
   const written: { file: string; isReplaced: boolean }[] = [];
   const write = (file: string, content: string | Buffer, mode: number) => {
@@ -85,8 +87,10 @@ export async function issueFiles(
   const { tokensFile } = config.security;
   const token = tokensFile === undefined || existsSync(tokensFile) ? undefined : newToken();
   if (token !== undefined && tokensFile !== undefined) {
-    const grants = [{ role: "admin", buckets: undefined }] as const;
-    write(tokensFile, `${tokenLine({ id: "admin", hash: hashOfToken(token), grants })}\n`, PRIVATE);
+    // A cluster that exists may have nodes of the previous release, which reject a file with the role `backup`.
+    const backupToken = isNewCluster ? newToken() : undefined;
+    if (backupToken !== undefined) write(join(dirname(path), BACKUP_TOKEN_FILE), `${backupToken}\n`, PRIVATE);
+    write(tokensFile, lineOf("admin", token) + (backupToken ? lineOf("backup", backupToken) : ""), PRIVATE);
   }
   for (const { folder } of places) {
     if (folder === undefined) continue;
@@ -99,6 +103,11 @@ export async function issueFiles(
   const nodes = places.map((files, index) => writeCertificate(files, renewals[index]));
   const warning = expiresSoon(authority.endMs) ? caExpiryWarning(authority.endMs) : undefined;
   return { nodes, authorities: certificatesIn(tls.ca).map(lastDayOf), warning, written, token };
+}
+
+/** The line of a token that is named after its role. */
+function lineOf(role: Role, token: string): string {
+  return `${tokenLine({ id: role, hash: hashOfToken(token), grants: [{ role, buckets: undefined }] })}\n`;
 }
 
 /**

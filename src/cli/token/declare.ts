@@ -19,7 +19,7 @@ export function addTokenCommands(program: Command, onExit: OnExit): void {
     .argument("<name>", "a name for logs and for revoke")
     .requiredOption(
       "--role <role>",
-      "read, write, metrics or admin; for some buckets: write:carts,sessions. May be repeated",
+      "read, write, metrics, backup or admin; for some buckets: write:carts,sessions. May be repeated",
       collect,
     )
     .option("--ttl <duration>", "how long it is valid, such as 30d (default: until it is revoked)")

@@ -53,7 +53,7 @@ export interface Items {
   readonly shown?: readonly { readonly bucket: string }[];
 }
 
-/** The permission that every valid token has. */
+/** The permission that every valid token has, unless it is only for backups. */
 export const ANY_TOKEN: Permission = { role: "token", bucket: undefined };
 
 type Reason = "missing" | "unknown" | "expired" | "role" | "not-known-yet";
@@ -226,6 +226,8 @@ export class Access {
   }
 
   private refuseRole({ id }: TokenRecord, { role, bucket }: Permission, why?: string): Problem {
+    if (role === "token")
+      return this.refuse("role", new Problem("forbidden", `the token ${id} can only take the hold of a backup`));
     const needed = bucket === undefined ? `${role} for all buckets` : `${role}:${bucket}`;
     const remedy = why === undefined ? "; `murmur token create` makes one with it" : `, and ${why}`;
     const detail = `the token ${id} lacks the role ${needed}${remedy}`;
@@ -251,7 +253,7 @@ const INVALID = 'Bearer realm="murmur", error="invalid_token"';
 
 /** Whether a token has a role, for a bucket or (undefined) for all. `admin` includes the other roles. */
 function allows({ grants }: TokenRecord, { role, bucket }: Permission): boolean {
-  if (role === "token") return true;
+  if (role === "token") return grants.some((grant) => grant.role !== "backup");
   for (const grant of grants) {
     if (grant.role !== role && grant.role !== "admin") continue;
     if (grant.buckets === undefined || (bucket !== undefined && grant.buckets.includes(bucket))) return true;

@@ -9,7 +9,7 @@
  */
 import { createHash, randomBytes } from "node:crypto";
 
-export const ROLES = ["read", "write", "admin", "metrics"] as const;
+export const ROLES = ["read", "write", "admin", "metrics", "backup"] as const;
 export type Role = (typeof ROLES)[number];
 
 /** What a token allows: a role, in all buckets or in some. */
@@ -50,6 +50,8 @@ export function parseGrant(text: string): Grant | undefined {
   const role = ROLES.find((each) => each === name);
   const buckets = list?.split(",");
   if (role === undefined || more.length > 0 || buckets?.some((bucket) => !NAME.test(bucket))) return undefined;
+  // The hold of a backup concerns the whole cluster.
+  if (role === "backup" && buckets !== undefined) return undefined;
   return { role, buckets };
 }
 
@@ -90,8 +92,13 @@ export function parseTokens(text: string, path: string): TokenRecord[] {
   });
 }
 
-/** The role that a route needs. With `anyone` no token is needed, and with `token` any valid one is enough. */
+/** The role that a route needs. With `anyone` no token is needed, and with `token` any role but `backup` is enough. */
 export type RequiredRole = Role | "anyone" | "token";
+
+/** Whether requests that need this role belong on a node's port for administration, and into its log. */
+export function isAdministration(role: RequiredRole | undefined): boolean {
+  return role === "admin" || role === "backup";
+}
 
 export interface Permission {
   readonly role: RequiredRole;

@@ -14,7 +14,7 @@ import { type Answer, FakeStore, NOW_MS, startEdge, type TestEdge } from "./harn
 
 /** One token for each role, for all buckets and for one. */
 const TOKENS: ReadonlyMap<string, string> = new Map(
-  ROLES.flatMap((role) => [role, `${role}:users`]).map((grant) => [grant, newToken()]),
+  ROLES.flatMap((role) => (role === "backup" ? role : [role, `${role}:users`])).map((grant) => [grant, newToken()]),
 );
 
 function lineOf(grant: string, token: string, expiresAtMs?: number): string {
@@ -49,8 +49,9 @@ const ADMINS = ["admin"];
 const READERS = ["read", "admin", "read:users", "admin:users"];
 const WRITERS = ["write", "admin", "write:users", "admin:users"];
 const METRICS = ["metrics", "admin"];
-const ALL = [...TOKENS.keys()];
-const PUBLIC = [...ALL, undefined];
+const BACKUPS = ["backup", "admin"];
+const ALL = [...TOKENS.keys()].filter((grant) => grant !== "backup");
+const PUBLIC = [...TOKENS.keys(), undefined];
 
 /** Every operation of /openapi.json, and the tokens that may use it for the bucket `users`. */
 const ALLOWED: Readonly<Record<string, readonly (string | undefined)[]>> = {
@@ -119,8 +120,8 @@ const ALLOWED: Readonly<Record<string, readonly (string | undefined)[]>> = {
   "post /v1/log-level": ADMINS,
   "post /v1/drain": ADMINS,
   "post /v1/data-loss/accept": ADMINS,
-  "put /v1/backup-hold": ADMINS,
-  "delete /v1/backup-hold": ADMINS,
+  "put /v1/backup-hold": BACKUPS,
+  "delete /v1/backup-hold": BACKUPS,
   "post /v1/layout/add": ADMINS,
   "post /v1/layout/remove": ADMINS,
   "post /v1/layout/replace": ADMINS,

@@ -21,7 +21,7 @@ const HOLDER: Parameter<string> = {
 
 const COMMON = {
   path: "/v1/backup-hold",
-  role: "admin",
+  role: "backup",
   response: { schema: HOLD },
   problems: ["bad-request", "forbidden"],
 } as const;

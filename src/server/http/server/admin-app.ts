@@ -12,6 +12,7 @@ import { splitTarget } from "../../../api/address.js";
 import { badRequest, methodNotAllowed, NO_SUCH_PATH, Problem } from "../../../api/problem.js";
 import { afterNextPoll } from "../../edge/admission.js";
 import { watchCaller } from "../../edge/caller-watch.js";
+import { isAdministration } from "../../edge/tokens.js";
 import { permissionFor } from "../access-rules.js";
 import { openApi } from "../openapi.js";
 import { ROUTES } from "../routes/admin.js";
@@ -48,7 +49,7 @@ type Serve = (request: IncomingMessage, response: ServerResponse, next: (error?:
 
 /** Logs who changes something of the cluster itself, such as with a drain or a new token. */
 function logAction({ edge, log }: Services, { method, url = "", headers, socket }: IncomingMessage): void {
-  const isAction = method !== "GET" && method !== "HEAD" && permissionFor(method, url)?.role === "admin";
+  const isAction = method !== "GET" && method !== "HEAD" && isAdministration(permissionFor(method, url)?.role);
   if (!isAction) return;
   const token = edge.access?.tokenOf(headers)?.id;
   log.info("administration", { request: `${method} ${url}`, token, address: socket.remoteAddress });

@@ -1,7 +1,7 @@
 /**
  * A port of its own for administration (`nodes[].admin`), so that a firewall can keep it from programs.
  *
- * It serves all routes, with the same TLS and tokens. The port for clients then refuses those that need the role admin.
+ * It serves all routes, with the same TLS and tokens. The port for clients then refuses those for administration.
  */
 
 import type { Server } from "node:http";
@@ -10,6 +10,7 @@ import { NO_SUCH_PATH, Problem } from "../../../api/problem.js";
 import type { NodeConfig } from "../../../core/config/cluster.js";
 import { listenError } from "../../../util/network.js";
 import { isDynamoRequest, targetOf } from "../../dynamodb/wire.js";
+import { isAdministration } from "../../edge/tokens.js";
 import { Listener } from "../../system/listener.js";
 import { permissionFor } from "../access-rules.js";
 import type { HttpRequest } from "./http-call.js";
@@ -61,7 +62,7 @@ export class AdminPort {
     if (isDynamoRequest(request)) return targetOf(request, this.isStandIn).changes === "tables" ? ELSEWHERE : undefined;
     const needed = permissionFor(method, url);
     if (needed === undefined) return NO_SUCH_PATH;
-    return needed.role === "admin" ? ELSEWHERE : undefined;
+    return isAdministration(needed.role) ? ELSEWHERE : undefined;
   }
 
   /** Stops listening. `onClosed` is called when all connections of this port have ended. */
