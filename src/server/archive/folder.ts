@@ -4,6 +4,9 @@
  *
  * The node's folder tells a volume that is away from one that was replaced. A node creates it only once. If it is absent
  * later, the path may be an empty mount point, so the changes wait until it is back, or until an operator creates it.
+ *
+ * A new or restored disk remembers no folder. So the nodes put a marker into the archive's root, and such a disk creates
+ * its folder only beside that marker, unless the whole cluster is new.
  */
 
 import { existsSync, lstatSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
@@ -22,7 +25,7 @@ export interface FolderOptions {
   readonly root: string;
   readonly nodeFolder: string;
   readonly dataDir: string;
-  /** Whether the store has never had an archive. This decides only if the data folder has no note of the last one. */
+  /** Whether the node has run on this store without an archive. This counts only if the data folder has no note of one. */
   readonly mayCreate: boolean;
   readonly diskReserveBytes: number;
   /** Whether the node has been told not to back itself up. The series that it has made before then keep no files. */
@@ -32,6 +35,8 @@ export interface FolderOptions {
 /** A request without a header writes no file. */
 export interface WriteRequest {
   readonly header?: Header;
+  /** Whether the cluster was founded after this process began, so that it cannot have had an archive before. */
+  readonly isClusterNew?: boolean | undefined;
   readonly changes?: Uint8Array;
   /** If this is set, the files and backups that no time since then needs are deleted first. */
   readonly keepSinceMs?: number | undefined;
@@ -60,6 +65,8 @@ type Place = Pick<FolderOptions, "root" | "nodeFolder">;
 
 /** This file in the data folder has the path of the node's folder in the archive, once that exists. */
 const FOLDER_NOTE = "archive-folder.txt";
+/** This file in the archive's root shows that the volume is mounted. */
+const MARKER = ".murmur-archive";
 
 export class ArchiveFolder {
   private last: ArchiveFile | undefined;
@@ -85,11 +92,12 @@ export class ArchiveFolder {
     return response;
   }
 
-  private writeInPlace({ header, changes = new Uint8Array(), keepSinceMs, inspect }: WriteRequest): WriteResponse {
+  private writeInPlace(request: WriteRequest): WriteResponse {
+    const { header, changes = new Uint8Array(), keepSinceMs, inspect, isClusterNew } = request;
     const { nodeFolder, diskReserveBytes } = this.options;
     let found: WriteResponse = {};
     try {
-      this.openFolder();
+      this.openFolder(isClusterNew);
       if (inspect !== undefined) found = this.inspect(inspect);
       if (header !== undefined) {
         if (!this.continuesRun(header)) return { error: "its last file is gone or replaced", isBreak: true };
@@ -104,12 +112,12 @@ export class ArchiveFolder {
   }
 
   /** Throws unless the node's folder is there, or may be created: at a first start, or after a change of `folder`. */
-  private openFolder(): void {
+  private openFolder(isClusterNew = false): void {
     const { root, nodeFolder, dataDir, mayCreate } = this.options;
     const note = join(dataDir, FOLDER_NOTE);
     const noted = this.hasHadFolder ? nodeFolder : exists(note) ? readFileSync(note, "utf8") : undefined;
     if (!exists(nodeFolder)) {
-      const isFirstUse = noted ? noted !== nodeFolder : mayCreate;
+      const isFirstUse = noted ? noted !== nodeFolder : mayCreate || isClusterNew || exists(join(root, MARKER));
       if (!isFirstUse) throw new Error(FOLDER_MISSING);
       mkdirSync(nodeFolder, { recursive: true, mode: 0o700 });
       for (const parent of [dirname(nodeFolder), root]) syncDirectory(parent);
@@ -128,11 +136,20 @@ export class ArchiveFolder {
 
   private inspect({ run, isFirst, keepMs }: Inspection): WriteResponse {
     const { nodeFolder } = this.options;
+    this.keepMarker();
     // The node starts no copy before it has this response.
     if (isFirst) removeUnfinished(nodeFolder);
     const own = new OwnBackups(nodeFolder, basename(nodeFolder));
     const runs = runsIn(nodeFolder);
     return { ownBackups: own.report(run, runs), room: planRoom({ ...this.options, keepMs }, runs, own) };
+  }
+
+  private keepMarker(): void {
+    try {
+      writeFileSync(join(this.options.root, MARKER), "", { flag: "wx" });
+    } catch {
+      // It is there already, or only the node's own folder may be written. An operator then creates the folders.
+    }
   }
 
   private continuesRun({ run, number }: Header): boolean {

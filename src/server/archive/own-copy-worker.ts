@@ -3,6 +3,7 @@
  */
 import { parentPort, workerData } from "node:worker_threads";
 import { messageOf } from "../../util/text.js";
+import { lowerPriority } from "../storage/backup-threads.js";
 import { backUp, type CopyMessage } from "./own-copy.js";
 
 const post = (message: CopyMessage): void => parentPort?.postMessage(message);
@@ -13,7 +14,9 @@ function onProgress(): void {
   post({ kind: "progress" });
 }
 
+// This thread reads the earlier backups, beside a node that serves clients.
+lowerPriority();
 backUp(workerData, onProgress).then(
-  () => post({ kind: "copied" }),
+  (copied) => post({ kind: "copied", ...copied }),
   (error) => post({ kind: hasBegun ? "failed" : "refused", reason: messageOf(error) }),
 );

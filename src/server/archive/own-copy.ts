@@ -6,6 +6,7 @@
 import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import type { NodeId } from "../../core/ports.js";
+import { isSoundFile } from "../storage/backup-entries.js";
 import { type BackedUpFile, NewBackup, timeOfMs } from "../storage/backup-folder.js";
 import { backupFormatOf, readPart } from "../storage/backup-parts.js";
 import { type JobResult, Snapshots } from "../storage/backup-threads.js";
@@ -29,9 +30,14 @@ export interface CopyOrder {
   readonly nowMs: number;
 }
 
+interface Copied {
+  /** The file of an earlier backup that was found corrupt, so that this copy has begun a new series. */
+  readonly corruptFile?: string | undefined;
+}
+
 /** A copy that is `refused` has not opened the store, so another attempt costs little. */
 export type CopyOutcome =
-  | { readonly kind: "copied" }
+  | ({ readonly kind: "copied" } & Copied)
   | { readonly kind: "refused" | "failed"; readonly reason: string };
 
 export type CopyMessage = CopyOutcome | { readonly kind: "progress" };
@@ -42,7 +48,7 @@ const WATCH_EVERY_MS = 500;
  * `onProgress` is first called when the checks have passed. After a failure the thread may still be copying, so the
  * process must end then.
  */
-export async function backUp(order: CopyOrder, onProgress: () => void = () => {}): Promise<void> {
+export async function backUp(order: CopyOrder, onProgress: () => void = () => {}): Promise<Copied> {
   const { node, nodeFolder, dataDir, diskReserveBytes, nowMs } = order;
   const folder = backupsFolderOf(nodeFolder);
   // This fails if the node's folder is missing, so that nothing is written beneath a mount point.
@@ -63,17 +69,33 @@ export async function backUp(order: CopyOrder, onProgress: () => void = () => {}
     checkRoom(nodeFolder, Math.min(storeBytes, changedBytes) + dayBytes, diskReserveBytes);
 
     onProgress();
+    const corruptFile = firstCorruptFile(continued?.files ?? [], onProgress);
+    if (corruptFile !== undefined) checkRoom(nodeFolder, storeBytes + dayBytes, diskReserveBytes);
+    const series = (corruptFile === undefined && continued?.dir) || join(folder, timeOfMs(nowMs));
+
     let lastSteps = 0;
-    await copy(order, continued ?? join(folder, timeOfMs(nowMs)), (steps) => {
+    await copy(order, series, (steps) => {
       if (steps !== lastSteps) onProgress();
       lastSteps = steps;
       // Other nodes may fill the same volume meanwhile.
       checkRoom(nodeFolder, dayBytes, diskReserveBytes);
     });
+    return { corruptFile };
   } finally {
     removeUnfinished(nodeFolder);
     lock.close();
   }
+}
+
+/** An increment compares only digests, so it would never replace a value that has become corrupt in an earlier file. */
+function firstCorruptFile(files: readonly string[], onProgress: () => void): string | undefined {
+  let reportedMs = performance.now();
+  const onStep = () => {
+    if (performance.now() - reportedMs < WATCH_EVERY_MS) return;
+    reportedMs = performance.now();
+    onProgress();
+  };
+  return files.find((file) => !isSoundFile(file, onStep));
 }
 
 /** `watch` is called now and then with the number of steps so far, and ends the copy by throwing. */

@@ -7,10 +7,12 @@
 
 import { randomBytes } from "node:crypto";
 import type { ArchiveRoom, ArchiveStatus } from "../../api/reports/reports.js";
-import { ARCHIVE_STEP_MS, type ArchiveConfig, nextCutMs } from "../../core/config/archive.js";
+import { ARCHIVE_STEP_MS, type ArchiveConfig, FOLDER_MISSING, nextCutMs } from "../../core/config/archive.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Cancel, NodeId, World, Write } from "../../core/ports.js";
 import { storedTokens } from "../../core/replica/access-tokens/token-table.js";
+import { unlessUnusable } from "../../core/replica/damage.js";
+import { readClockRecord } from "../../core/replica/hybrid-clock.js";
 import type { Layout } from "../../core/ring/layout.js";
 import { bytesToMapKey } from "../../util/bytes.js";
 import { BACKED_UP_SPACES } from "../storage/backup-entries.js";
@@ -40,6 +42,8 @@ interface RecorderDeps extends Pick<World, "clock" | "meter" | "log"> {
   readonly storage: SqliteStorage;
   /** The last file of a run that this process may continue. */
   readonly last: ArchiveFile | undefined;
+  /** See `WriteRequest.isClusterNew`. It is undefined until the node has the cluster log. */
+  isClusterNew(): boolean | undefined;
   /** See `Node.clockCondition`. It is undefined while the node starts. */
   clockCondition(): { readonly skewMs: number; readonly isWrong: boolean } | undefined;
   /** The layout by which the node serves reads, and whether it has all its partitions. It is undefined while it starts. */
@@ -103,7 +107,7 @@ export class Recorder {
       root: archive.folder,
       nodeFolder: nodeFolderOf(config, archive, id),
       dataDir,
-      mayCreate: markIn(storage, storage.identity()) === undefined,
+      mayCreate: hasRunWithoutArchive(storage),
       diskReserveBytes: config.limits.diskReserveBytes,
       ignoresOwnBackups: !archive.hasOwnBackups,
     });
@@ -303,8 +307,14 @@ export class Recorder {
     if (file === undefined && inspect === undefined) return;
 
     const keepSinceMs = isPruneDue ? clock.wallMs() - archive.keepMs : undefined;
+    const isClusterNew = this.deps.isClusterNew();
     this.isWriting = true;
-    this.writer.write({ ...file, keepSinceMs, inspect }, (response) => {
+    this.writer.write({ ...file, keepSinceMs, inspect, isClusterNew }, (response) => {
+      if (response.error === FOLDER_MISSING && isClusterNew === undefined) {
+        // The node may yet turn out to be one that creates the folder. The next tick tries again.
+        this.isWriting = false;
+        return;
+      }
       if (response.ownBackups !== undefined && wanted === inspections.wanted) {
         inspections.done = wanted;
         this.ownBackups = response.ownBackups;
@@ -336,6 +346,13 @@ export class Recorder {
       this.endRun(error);
     }
   }
+}
+
+/** A new or restored store has no record of its clock, and a copied store has that of other files. */
+function hasRunWithoutArchive(storage: SqliteStorage): boolean {
+  const identity = storage.identity();
+  const clock = unlessUnusable(() => readClockRecord(storage), undefined);
+  return clock !== undefined && (clock.identity ?? identity) === identity && markIn(storage, identity) === undefined;
 }
 
 function replicaSetsOf({ version, owners }: Layout): ReplicaSets {

@@ -181,6 +181,12 @@ export class SelfBackup {
 
     if (outcome.kind === "copied") this.lastError = undefined;
     else if (!isGivenUp) this.onFailed(outcome.reason);
+    if (outcome.kind === "copied" && outcome.corruptFile !== undefined) {
+      const effect = "the times that depend on it may need the archives of the other nodes; check the volume";
+      this.deps.log.warn(`an earlier backup is corrupt, so this node has made a full copy: ${effect}`, {
+        file: outcome.corruptFile,
+      });
+    }
     this.dueSinceMs = undefined;
     this.hasJustCopied = outcome.kind === "copied";
     this.deps.recorder.inspect();

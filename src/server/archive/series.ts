@@ -106,7 +106,10 @@ function tidy(dir: string): void {
 export class OwnBackups {
   private series: OwnSeries[];
 
-  constructor(nodeFolder: string, node: NodeId) {
+  constructor(
+    nodeFolder: string,
+    private readonly node: NodeId,
+  ) {
     const all = seriesIn(nodeFolder, () => {}).flatMap((series) => ownSeriesOf(series, node) ?? []);
     // A new cluster may change its first log, and so its id, within a run. The later id holds for the whole run.
     const ids = new Map(
@@ -115,13 +118,14 @@ export class OwnBackups {
     this.series = all.map((series) => ({ ...series, clusterId: ids.get(series.backups.at(-1)?.mark?.run) as string }));
   }
 
-  /** The folder to which the next backup is added, or undefined if it must begin a new series. */
-  continuedSince(sinceMs: number, clusterId: string): string | undefined {
+  /** The series to which the next backup is added, with the files on which it builds. Undefined if a new one is due. */
+  continuedSince(sinceMs: number, clusterId: string): { dir: string; files: string[] } | undefined {
     const last = this.series.findLast((series) => series.clusterId === clusterId);
     const isYoung = (last?.backups[0]?.atMs ?? 0) > sinceMs;
     if (!isYoung || !last?.backups.at(-1)?.isWhole) return undefined;
     // No backup is added to a folder in which another one cannot be read.
-    return namesIn(last.dir).filter(isBackupName).length === last.backups.length ? last.dir : undefined;
+    if (namesIn(last.dir).filter(isBackupName).length !== last.backups.length) return undefined;
+    return { dir: last.dir, files: [...filesOf(last.dir, this.node, last.backups.at(-1) as OwnBackup)] };
   }
 
   report(run: string | undefined, runs: Runs): OwnBackupsReport {

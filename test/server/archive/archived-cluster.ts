@@ -48,6 +48,7 @@ export class ArchivedNode {
   isUp = false;
   isHung = false;
   isReady = true;
+  isClusterNew: boolean | undefined = true;
   condition = { skewMs: 0, isWrong: false };
   /** The writes that wait for a hung folder. */
   readonly blocked: (() => void)[] = [];
@@ -83,6 +84,7 @@ export class ArchivedNode {
       storage,
       clock,
       last,
+      isClusterNew: () => this.isClusterNew,
       clockCondition: () => this.condition,
       standing: () => ({ layout: this.cluster.layout, isReady: this.isReady }),
     };

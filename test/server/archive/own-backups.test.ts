@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { fork } from "node:child_process";
 import { once } from "node:events";
-import fs, { existsSync, mkdirSync, readdirSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import fs, { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
@@ -292,6 +292,33 @@ test("a node notices that its base, or a file after it, was deleted", async (con
     [cluster.nodes.map(needsBackup), n1.series().length, cluster.periods()],
     [[false, false, false], 2, "90-90"],
   );
+});
+
+test("a node builds no increment on a corrupt backup", async (context) => {
+  const cluster = await started(context);
+  const [n1, n2, n3] = cluster.nodes;
+  await cluster.put("a", "a value to damage");
+  await cluster.backUpThemselves();
+  const fileOf = (node: ArchivedNode, index: number) => {
+    const [series] = node.series() as [string];
+    return join(series, backupsIn(series)[index]?.time as string, `${node.id}.db`);
+  };
+  const bytes = readFileSync(fileOf(n1, 1));
+  bytes.write("A", bytes.indexOf("a value to damage"));
+  writeFileSync(fileOf(n1, 1), bytes);
+  truncateSync(fileOf(n2, 0), 100);
+
+  await cluster.runTo(30);
+  assert.deepEqual(await backUp(n1.order), { corruptFile: fileOf(n1, 1) });
+  for (const node of [n2, n3]) await node.backUpItself();
+  assert.deepEqual(
+    cluster.nodes.map((node) => node.series().length),
+    [2, 2, 1],
+  );
+  await cluster.runTo(60);
+  const { stdout, stderr } = await cluster.export(60);
+  assert.match(stdout, /a value to damage/);
+  assert.doesNotMatch(stderr, /left out|damaged/);
 });
 
 test("a copy needs room and the lock, writes nothing beneath a mount point, and leaves nothing unfinished", async (context) => {

@@ -209,6 +209,33 @@ test("a node creates its folder only at its first start with that folder", () =>
   assert.equal(errorAt("second", false), "its folder is missing");
 });
 
+test("a new disk in an old cluster writes nothing beneath a mount point, and begins when the volume is back", async (context) => {
+  const cluster = await started(context, "1d");
+  const [node] = cluster.nodes;
+  const { folder } = cluster.archive;
+  await node.stop();
+  for (const path of [node.dataDir, node.folder]) rmSync(path, { recursive: true });
+  renameSync(folder, `${folder}.away`);
+  mkdirSync(folder);
+
+  node.isClusterNew = undefined;
+  node.start();
+  await cluster.runTo(25);
+  assert.equal(node.recorder?.status().failure, undefined, "a node of a new cluster waits for the founding");
+  node.isClusterNew = false;
+  await cluster.runTo(30);
+  await node.stop();
+  node.start();
+  await cluster.runTo(40);
+  assert.deepEqual([node.recorder?.status().failure, readdirSync(folder)], ["its folder is missing", []]);
+
+  rmSync(folder, { recursive: true });
+  renameSync(`${folder}.away`, folder);
+  await cluster.runTo(60);
+  assert.equal(node.recorder?.status().failure, undefined);
+  assert.ok(node.files().length > 0);
+});
+
 test("a node that has lost the notes of its backups deletes no file", async (context) => {
   const cluster = await started(context, "1m");
   await cluster.put("a", "1");
