@@ -158,7 +158,8 @@ test("the unit of systemd comes after the archive's volume, and starts without i
   const text = pageText("deploy/systemd/murmur@.service");
   assert.match(text, /^After=remote-fs.target .*backup-archive.mount$/m);
   assert.doesNotMatch(text, /^(Requires|BindsTo)/m);
-  assert.match(text, /^ReadWritePaths=-\/backup\/archive$/m);
+  assert.doesNotMatch(text, /^\w+=.*\/backup/m, "systemd resolves each path before it starts the node");
+  assert.match(text, /^ProtectSystem=full$/m, "with strict, the archive would be read-only");
 });
 
 test("the health check of the image finds a node that listens on one address alone", async (context) => {
@@ -257,6 +258,7 @@ test("the timer backs up the data of the node's unit, at the same moment on all 
   const units = ["deploy/systemd/murmur-backup.service", "deploy/systemd/murmur-backup.timer"];
   const [service = "", timer = ""] = units.map((unit) => pageText(unit));
   expectCommand(/^ExecStart=\/usr\/bin\/env murmur (backup .*)$/m.exec(service)?.[1]?.split(" ") ?? []);
+  assert.match(service, /^ExecStart=.* --together /m);
   const shared = /^User=.*|--(?:config|data) \S+/gm;
   assert.deepEqual(service.match(shared), pageText("deploy/systemd/murmur@.service").match(shared));
   assert.match(timer, /^OnCalendar=.* UTC$/m);
