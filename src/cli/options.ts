@@ -58,6 +58,12 @@ export const SOURCE = () =>
 export const ARCHIVE = () =>
   new Option("--archive <dir>", "the archive's directory (default: the one that the backups or the cluster file name)");
 
+export const ALLOW_INCONSISTENT = () =>
+  new Option(
+    "--allow-inconsistent",
+    "use backups even if they may have half a transaction, or cover fewer than half of the replicas",
+  );
+
 export const TOKEN_FILE = () =>
   new Option("--token-file <file>", "a file with your access token (default: MURMUR_TOKEN)");
 

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { noteOf } from "../../src/core/replica/store-notes.js";
 import { connect, lockDirectory } from "../../src/server/storage/open.js";
@@ -33,6 +33,8 @@ async function machineWith(context: TestContext, responses: FakeResponse[]): Pro
   const { key, value } = noteOf("transactions");
   store.prepare("INSERT INTO rows VALUES (?, ?)").run(key, value);
   store.close();
+  const running = lockDirectory(dirname(machine.storeOf("n1")));
+  context.after(() => running.close());
   return machine;
 }
 
@@ -44,13 +46,13 @@ const WITHOUT_HOLD: readonly [what: string, responses: FakeResponse[], reason: R
 ];
 
 for (const [what, responses, reason] of WITHOUT_HOLD) {
-  test(`a backup ${what} succeeds, and records why it had no hold`, async (context) => {
+  test(`a backup ${what} is kept, fails, and records why it had no hold`, async (context) => {
     const machine = await machineWith(context, responses);
-    const { stdout, stderr } = await machine.run("backup", "--json");
+    const { code, stdout, stderr } = await machine.attempt("backup", "--json");
     const { ok, format, hold } = JSON.parse(stdout);
-    assert.deepEqual([ok, format, hold.id], [true, 8, null]);
+    assert.deepEqual([code, ok, format, hold.id], [1, false, 8, null]);
     assert.match(hold.reason, reason);
-    assert.match(stderr, /warning: a restore may have half a transaction/);
+    assert.match(stderr, /the backup is kept, but a restore may have half a transaction/);
   });
 }
 

@@ -28,8 +28,12 @@ after(async () => {
   await cluster.stop();
 });
 
+function attempt(command: string, backups: string, ...words: string[]): Promise<Ran> {
+  return murmur([command, join(folder, backups), ...words, "--json", "--config", cluster.file]);
+}
+
 async function run(command: string, backups: string, ...words: string[]): Promise<Ran> {
-  const ran = await murmur([command, join(folder, backups), ...words, "--json", "--config", cluster.file]);
+  const ran = await attempt(command, backups, ...words);
   assert.equal(ran.code, 0, ran.stderr);
   return ran;
 }
@@ -85,11 +89,13 @@ test("one backup of all nodes has a hold, and backups in turn have none in commo
   assert.doesNotMatch((await run("backup", "in-turn")).stderr, HALF);
   assert.doesNotMatch(await warningsOf("in-turn"), HALF);
   await someTransfers();
-  assert.match((await run("backup", "in-turn", "n1")).stderr, /n2, n3, n4 must have the same hold .*--together/);
+  const alone = await attempt("backup", "in-turn", "n1");
+  assert.equal(alone.code, 1);
+  assert.match(alone.stderr, /no hold in common.*--together/s);
   assert.match(await warningsOf("in-turn", "n2"), /if the other nodes are restored too, .* no hold in common/);
 });
 
-test("hosts that back up together restore the sum and all that was acknowledged; stopped nodes have no hold", async () => {
+test("hosts that back up together restore the sum and all that was acknowledged; stopped nodes need no hold", async () => {
   const known = bank.known();
   await Promise.all([
     run("backup", "shared", "n1", "n2", "--together"),
@@ -98,10 +104,13 @@ test("hosts that back up together restore the sum and all that was acknowledged;
   await someTransfers();
   await bank.end();
   await cluster.drain("n4");
-  assert.match(JSON.parse((await run("backup", "down")).stdout).hold.reason, /^n4 is /);
+  assert.match(JSON.parse((await attempt("backup", "down")).stdout).hold.reason, /^n4 is /);
   await Promise.all(["n1", "n2", "n3"].map((id) => cluster.kill(id)));
   assert.deepEqual(JSON.parse((await run("backup", "down")).stdout).hold, { id: null, reason: "no node answered" });
-  assert.match(await warningsOf("down"), /had no hold \(no node answered\)/);
+  assert.doesNotMatch(await warningsOf("down"), HALF);
+  const hostByHost = await attempt("restore", "in-turn", "n2", "--replace");
+  assert.equal(hostByHost.code, 1);
+  assert.match(hostByHost.stderr, /no hold in common.*--allow-inconsistent/s);
 
   assert.doesNotMatch((await run("restore", "shared", "--replace")).stderr, HALF);
   bank.setBack(known);

@@ -2,7 +2,16 @@
  * Declares `murmur bucket create`, `list`, `set`, `clear`, `drop` and `rewind`.
  */
 import { type Command, Option } from "commander";
-import { ARCHIVE, AS_OF, declare, type OnExit, PRIORITY, SOURCE, withClusterOptions } from "../options.js";
+import {
+  ALLOW_INCONSISTENT,
+  ARCHIVE,
+  AS_OF,
+  declare,
+  type OnExit,
+  PRIORITY,
+  SOURCE,
+  withClusterOptions,
+} from "../options.js";
 import { textOfWord } from "../output/one-line.js";
 
 const HEDGE = ["--hedge <policy>", "when a slow read is sent to another replica, such as p95, 10ms or never"] as const;
@@ -98,6 +107,7 @@ function addRewind(bucket: Command, onExit: OnExit): void {
     .addOption(ARCHIVE())
     .addOption(SOURCE())
     .option("--force", "restore what is available, even if the backup or the archive has a gap")
+    .addOption(ALLOW_INCONSISTENT())
     .option("--into <bucket>", "write into this bucket, which is created if it is missing")
     .option("--prefix <text>", "only the keys with this prefix")
     .addOption(PRIORITY())

@@ -5,11 +5,14 @@
 import { existsSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { type Backup, backupsIn, isUpTo, type NodeBackup } from "../../server/storage/backup-folder.js";
+import type { BackedUpBucket } from "../../server/storage/merged-backup/bucket.js";
 import type { Coverage } from "../../server/storage/merged-backup/coverage.js";
 import { OpenPart } from "../../server/storage/merged-backup/part.js";
 import { failure, usage } from "../exit.js";
 import { commandLine, counted, grouped, say, shellWord } from "../output/terminal.js";
 import { partitionsText, restoredMembers } from "../stores/backup-fit.js";
+import { halfTransactionRisk } from "../stores/half-transactions.js";
+import { type InconsistentOptions, refuseInconsistent, tooFewReplicasText } from "../stores/inconsistent.js";
 
 /** The most groups of replicas that a message lists. */
 const GROUPS_NAMED_MAX = 10;
@@ -103,6 +106,38 @@ export function checkCoverage(
   say(
     `warning: in ${partitionsText(thin)} the export lacks writes that only these replicas had: ${reasons.join("; ")}`,
   );
+}
+
+/** Refuses backups that may lack a write at QUORUM, or have half a transaction. It follows `checkCoverage`. */
+export function checkConsistency(
+  coverage: Coverage,
+  { placement, kind }: BackedUpBucket,
+  backups: readonly Backup[],
+  options: InconsistentOptions,
+): void {
+  const parts = coverage.members.map(({ part }) => part);
+  const hasTransactions = kind.isAgreed && parts.some(({ hasHadTransactions }) => hasHadTransactions);
+  // The outcome of a transaction may lie in a bucket with other replicas.
+  const placements = hasTransactions ? [...coverage.layout.owners.keys()] : [placement];
+  const lacking = new Set(placements.flatMap((each) => lackingNodesIn(coverage, each)));
+  const risk = hasTransactions ? halfTransactionRisk(parts, backups, restoredMembers(parts)) : undefined;
+
+  const reasons = [
+    ...(lacking.size === 0 ? [] : [tooFewReplicasText(lacking)]),
+    ...(risk === undefined ? [] : [`the export may have half a transaction: ${risk}`]),
+  ];
+  const remedy = "copy the backups of all hosts into the folder, or choose another backup with --at";
+  refuseInconsistent(reasons, () => remedy, options);
+}
+
+/**
+ * The partitions that no part covers are left out, because they have a refusal of their own. While a partition moves, the
+ * part of a new replica that has all its records counts too.
+ */
+function lackingNodesIn(coverage: Coverage, placement: number): string[] {
+  return Array.from({ length: coverage.partitions }, (_, partition) => coverage.of(placement, partition))
+    .filter(({ replicas, whole, ready }) => whole.length > 0 && 2 * ready.length < replicas.length)
+    .flatMap(({ replicas, merged }) => replicas.filter((node) => !merged.some(({ part }) => part.node === node)));
 }
 
 function reasonFor({ members }: Coverage, node: string): string {

@@ -2,7 +2,18 @@
  * Declares `murmur export`.
  */
 import { type Command, Option } from "commander";
-import { ARCHIVE, AS_OF, CONFIG, declare, NODE, type OnExit, PRIORITY, READ_LEVEL, SOURCE } from "../options.js";
+import {
+  ALLOW_INCONSISTENT,
+  ARCHIVE,
+  AS_OF,
+  CONFIG,
+  declare,
+  NODE,
+  type OnExit,
+  PRIORITY,
+  READ_LEVEL,
+  SOURCE,
+} from "../options.js";
 import { textOfWord } from "../output/one-line.js";
 import { TARGETS } from "./targets.js";
 
@@ -53,6 +64,7 @@ export function addExportCommand(program: Command, onExit: OnExit): void {
         .conflicts(["resume", "after"]),
     )
     .option("--force", "with --from-backup or --as-of: export what is available, despite gaps or corruption")
+    .addOption(ALLOW_INCONSISTENT())
     .addOption(PRIORITY())
     .addOption(READ_LEVEL())
     .addOption(CONFIG())

@@ -29,6 +29,7 @@ interface ExportOptions extends ClusterOptions, AsOfOptions {
   readonly at?: string;
   readonly key?: string;
   readonly force?: boolean;
+  readonly allowInconsistent?: boolean;
 }
 
 // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
@@ -40,6 +41,8 @@ export async function exportBucket(name: string, options: ExportOptions): Promis
   const isOfPast = (fromBackup ?? options.asOf) !== undefined;
   if (!isOfPast && (options.at ?? options.force) !== undefined)
     throw usage("--at and --force go with --from-backup DIR, and --force also with --as-of TIME");
+  if (!isOfPast && options.allowInconsistent)
+    throw usage("--allow-inconsistent goes with --from-backup DIR or --as-of TIME");
   if (!isOfPast && (options.archive ?? options.key) !== undefined)
     throw usage("--archive and --key go with --as-of TIME, and --key also with --from-backup DIR");
   if (!isOfPast && options.source !== undefined) throw usage("--source goes with --as-of TIME");

@@ -5,7 +5,6 @@
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { agreed } from "../../core/crdt/agreement/agreed.js";
 import {
   bucketIn,
   encodeStorageKey,
@@ -40,15 +39,15 @@ import { counted, say, shown } from "../output/terminal.js";
 import { type AsOfOptions, instantText } from "../stores/as-of.js";
 import { withRemedy } from "../stores/backup.js";
 import { partitionsText, timeOf } from "../stores/backup-fit.js";
-import { halfTransactionRisk } from "../stores/backup-hold.js";
+import type { InconsistentOptions } from "../stores/inconsistent.js";
 import { openPointInTime, type PointInTime } from "../stores/point-in-time.js";
-import { backupsUpTo, checkCoverage, openParts, timesOf } from "./backup-choice.js";
+import { backupsUpTo, checkConsistency, checkCoverage, openParts, timesOf } from "./backup-choice.js";
 import type { Write } from "./exported.js";
 import { sayBucketCommands, sayDroppedStamps, sayTableCommands, sayUnknownSettings } from "./settings-commands.js";
 import type { ExportSource, PageEnd } from "./source.js";
 import { writesOfCell } from "./stored-cells.js";
 
-interface BackupOptions extends ClusterOptions, AsOfOptions {
+interface BackupOptions extends ClusterOptions, AsOfOptions, InconsistentOptions {
   readonly key?: string;
   readonly at?: string;
   readonly force?: boolean | undefined;
@@ -157,14 +156,8 @@ export class BackupSource implements ExportSource {
     this.type = this.bucket.lattice.name;
     // A point in time has named the nodes that it leaves out.
     checkCoverage(coverage, this.bucket.placement, onLoss, point === undefined);
-    const risk = point
-      ? point.transactionRisk
-      : halfTransactionRisk(
-          coverage.members.map(({ part }) => part),
-          backups,
-        );
-    if (risk !== undefined && this.type === agreed.name)
-      say(`warning: the export may have half a transaction: ${risk}`);
+    if (point === undefined) checkConsistency(coverage, this.bucket, backups, options);
+    else if (this.bucket.kind.isAgreed) point.checkTransactions("the export", options);
     this.records = new MergedRecords(coverage, this.bucket, onLoss);
   }
 

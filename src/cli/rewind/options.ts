@@ -6,9 +6,10 @@ import type { ClusterOptions } from "../connection/cluster.js";
 import { usage } from "../exit.js";
 import { commandLine } from "../output/terminal.js";
 import type { AsOfOptions } from "../stores/as-of.js";
+import type { InconsistentOptions } from "../stores/inconsistent.js";
 
 /** The options that choose what the bucket goes back to. */
-export interface PastOptions extends AsOfOptions {
+export interface PastOptions extends AsOfOptions, InconsistentOptions {
   readonly fromBackup?: string | undefined;
   readonly at?: string | undefined;
   readonly until?: string | undefined;
@@ -50,9 +51,10 @@ export function checkOptions(name: string, options: RewindOptions): void {
 /** The command asks its question again, so it has no `--yes`. */
 export function rewindCommand(name: string, options: RewindOptions): string {
   const { fromBackup, asOf, at, until, revert, into, force, resume, undo, archive, source } = options;
-  const { writersStopped, prefix, consistency, config, node, tokenFile, ca } = options;
+  const { writersStopped, allowInconsistent, prefix, consistency, config, node, tokenFile, ca } = options;
   const past = { "from-backup": fromBackup, "as-of": asOf, at, until, revert };
   const others = { archive, source, prefix, consistency, config, node, "token-file": tokenFile, ca };
-  const flags = { force, resume, "writers-stopped": writersStopped, "no-undo": !undo };
+  const risks = { force, "allow-inconsistent": allowInconsistent };
+  const flags = { ...risks, resume, "writers-stopped": writersStopped, "no-undo": !undo };
   return commandLine("bucket rewind", [name], { ...past, into, ...flags, ...others });
 }

@@ -27,7 +27,7 @@ import { type OnSpared, type PastRecord, sideBySide, type Walk, walkOf } from ".
 export const ARCHIVE_WAIT_MS: number = 3 * ARCHIVE_STEP_MS;
 export const POLL_MS = 500;
 /** The options that decide which files give a time. */
-const FILE_OPTIONS = ["fromBackup", "archive", "source", "at", "force"] as const;
+const FILE_OPTIONS = ["fromBackup", "archive", "source", "at", "force", "allowInconsistent"] as const;
 
 export class Past {
   /** The time whose contents are written. */
@@ -56,10 +56,16 @@ export class Past {
       const folded = lent.find((source) => source.asOf === asOf);
       if (folded !== undefined) return void sources.push(folded);
 
-      const { fromBackup, archive, at, force = false, config } = options;
+      const { fromBackup, archive, at, force = false, allowInconsistent, config } = options;
       const own = { asOf, archive: asOf && archive, source: options.source, isQuiet: isQuiet || sources.length > 0 };
       sources.push(
-        await backupSource(name, fromBackup, { ...own, force, ...(at && { at }), ...(config && { config }) }),
+        await backupSource(name, fromBackup, {
+          ...own,
+          force,
+          allowInconsistent,
+          ...(at && { at }),
+          ...(config && { config }),
+        }),
       );
     };
     try {

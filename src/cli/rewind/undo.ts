@@ -135,8 +135,9 @@ export class Undo {
       reason === undefined ? `${lack} undo the rewind ${NO_UNDO}` : `the undo would fail ${NO_UNDO}: ${reason}`;
     if (dir === undefined) throw failure(`nothing was changed, because ${cause}`);
 
-    const backup = commandLine("backup", [dir], { config: this.inherited.config });
-    const remedy = "run the first command on each host, and then the second";
+    const together = this.past.source.bucket.kind.isAgreed;
+    const backup = commandLine("backup", [dir], { config: this.inherited.config, together });
+    const remedy = `run the first command on each host${together ? " at the same time" : ""}, and then the second`;
     throw failure(`nothing was changed, because ${cause}\n${remedy}:\n${backup}\n${this.again}`);
   }
 }

@@ -48,6 +48,12 @@ export function restoredMembers(parts: readonly Part[]): string[] {
   return state === undefined ? (parts[0]?.layout?.members.map(({ id }) => id) ?? []) : nodesOf(state.topology);
 }
 
+/** Whether the parts are those of all members of their time. */
+export function coversAllMembers(parts: readonly Part[]): boolean {
+  const members = restoredMembers(parts);
+  return members.length > 0 && members.every((id) => parts.some(({ node }) => node === id));
+}
+
 /** Says where records may be missing, in one line for all and one for each node. */
 export function missingRecordsText(parts: readonly Part[], missing: readonly MissingRecords[]): string {
   const { node, time, layout } = newestPart(parts) as Part;

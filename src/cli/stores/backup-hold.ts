@@ -1,9 +1,10 @@
 /**
  * The hold on transactions (core/agreement/transactions/backup-hold.ts) as the commands see it: `murmur backup` takes it and records
- * whether it was unbroken, and `murmur restore` compares these records.
+ * whether it was unbroken. half-transactions.ts compares these records.
  */
 
 import { randomUUID } from "node:crypto";
+import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { HoldReport } from "../../api/reports/backup-reports.js";
 import { DRAIN_MS_MAX } from "../../core/agreement/transactions/backup-hold.js";
@@ -16,15 +17,18 @@ import type { Snapshots } from "../../server/storage/backup-threads.js";
 import {
   Cluster,
   type ClusterRequest,
+  configPath,
   jsonOf,
   NoResponse,
   openCluster,
   problemFailure,
   urlOf,
 } from "../connection/cluster.js";
+import { BACKUP_TOKEN_FILE, useDefaultTokenFile } from "../connection/token.js";
 import { CommandFailure } from "../exit.js";
 import { say } from "../output/terminal.js";
 import { restoredMembers } from "./backup-fit.js";
+import { halfTransactionRisk, NO_NODE_ANSWERED } from "./half-transactions.js";
 
 /** What one run of `murmur backup` copies. */
 export interface StoresHere {
@@ -38,6 +42,12 @@ interface HoldOptions {
   readonly together?: boolean;
 }
 
+export interface TakenHold {
+  readonly record: HoldRecord;
+  /** With `--together`, these are the members whose snapshots were not opened within the hold. */
+  readonly late?: readonly string[] | undefined;
+}
+
 type Ask = (method: "PUT" | "DELETE", query?: ClusterRequest["query"]) => Promise<HoldReport>;
 
 const POLL_MS = 100;
@@ -45,21 +55,21 @@ const POLL_MS = 100;
 const MARGIN_MS = 1000;
 
 /** Opens the snapshots, within a hold if one is needed and can be had. A backup without a hold is better than none. */
-export async function openWithinHold(
-  here: StoresHere,
-  snapshots: Snapshots,
-  options: HoldOptions,
-): Promise<HoldRecord> {
+export async function openWithinHold(here: StoresHere, snapshots: Snapshots, options: HoldOptions): Promise<TakenHold> {
   if (!options.together && !here.stores.some(needsHold)) {
     await snapshots.open();
-    return { id: null, reason: "its nodes had seen no transaction yet" };
+    return { record: { id: null, reason: "its nodes had seen no transaction yet" } };
   }
   const ask = await askerFor(here, options);
   const before = await ask("PUT", { together: String(options.together === true) });
   await snapshots.open();
   // A request without a response may have taken the hold too.
   const after = await ask("DELETE", { opened: here.nodes.join(",") });
-  if (options.together) await awaitOtherHosts(ask, after, here.config);
+  const late = options.together ? await awaitOtherHosts(ask, after, here.config) : undefined;
+  return { record: recordOf(before, after), late };
+}
+
+function recordOf(before: HoldReport, after: HoldReport): HoldRecord {
   const failures = before.failures.length > 0 ? before.failures : after.failures;
   if (failures.length > 0) return { id: null, reason: failures.join(", ") };
   if (before.id === after.id) return { id: after.id };
@@ -77,6 +87,8 @@ function needsHold(store: string): boolean {
 
 /** Returns a function that asks a node, first one of this machine. It reports a failed request as a failure of the hold. */
 async function askerFor({ config, nodes }: StoresHere, options: HoldOptions): Promise<Ask> {
+  const path = configPath(options.config);
+  if (path !== undefined) useDefaultTokenFile(join(dirname(path), BACKUP_TOKEN_FILE));
   const { urls, expected } = await openCluster(options);
   const near = config.nodes.filter(({ id }) => nodes.includes(id)).map(urlOf);
   const timeoutMs = DRAIN_MS_MAX + config.limits.requestDeadlineMs + MARGIN_MS;
@@ -96,7 +108,7 @@ async function askerFor({ config, nodes }: StoresHere, options: HoldOptions): Pr
       return failed(problemFailure(response).message);
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error;
-      return failed(error instanceof NoResponse && !error.isUp ? "no node answered" : error.message);
+      return failed(error instanceof NoResponse && !error.isUp ? NO_NODE_ANSWERED : error.message);
     }
   };
 }
@@ -105,44 +117,46 @@ function failed(reason: string): HoldReport {
   return { id: "", failures: [reason], held: false, awaited: [] };
 }
 
-/** Waits for the snapshots of the other hosts, so that the operator hears of a late one now, and not at a restore. */
-async function awaitOtherHosts(ask: Ask, first: HoldReport, { limits }: ClusterConfig): Promise<void> {
+/**
+ * Waits for the snapshots of the other hosts, so that the operator hears of a late one now, and not at a restore. Returns
+ * the members whose snapshots have not been reported.
+ */
+async function awaitOtherHosts(ask: Ask, first: HoldReport, { limits }: ClusterConfig): Promise<readonly string[]> {
   const untilMs = performance.now() + limits.backupHoldMsMax;
   let report = first;
   while (report.held && report.awaited.length > 0 && performance.now() < untilMs) {
     await sleep(POLL_MS);
-    report = await ask("DELETE");
+    const next = await ask("DELETE");
+    // A request that has failed says nothing about the other hosts.
+    if (next.id !== "") report = next;
   }
-  if (report.awaited.length === 0) return;
-  const remedy = "start the command on all hosts at the same time, or raise backupHoldMsMax";
-  say(`warning: the hold has ended without a backup of ${report.awaited.join(", ")}: ${remedy}`);
-}
-
-/** Warns of a new backup whose restore may have half a transaction. `parts` are its own. */
-export function sayHoldRisk(parts: readonly Part[], backup: Backup, isTogether: boolean): void {
-  // The other hosts of a common hold may still be copying.
-  if (isTogether && backup.hold?.id !== null) return;
-  const risk = halfTransactionRisk(parts, [backup]);
-  if (risk !== undefined) say(`warning: a restore may have half a transaction: ${risk}`);
+  if (report.awaited.length > 0) {
+    const remedy = "start the command on all hosts at the same time, or raise backupHoldMsMax";
+    say(`warning: the hold has ended without a backup of ${report.awaited.join(", ")}: ${remedy}`);
+  }
+  return report.awaited;
 }
 
 /**
- * Why a cluster that is restored from these parts may have half a transaction, or undefined if it cannot. The snapshot of
- * a single member has one moment, and needs no hold.
+ * Why a restore of the new backup `done` may have half a transaction, or undefined if it cannot. `parts` are the newest of
+ * all members, and `earlier` are the other backups of the folder.
  */
-export function halfTransactionRisk(parts: readonly Part[], backups: readonly Backup[]): string | undefined {
+export function riskOfNewBackup(
+  done: Backup,
+  parts: readonly Part[],
+  earlier: readonly Backup[],
+  { record, late }: TakenHold,
+): string | undefined {
   const members = restoredMembers(parts);
-  if (members.length === 1 || !parts.some(({ hasHadTransactions }) => hasHadTransactions)) return undefined;
-  const used = parts.filter(({ node }) => members.length === 0 || members.includes(node));
-  const ids = new Set<string>();
-  for (const { time, hold } of backups.filter((backup) => used.some((part) => part.time === backup.time))) {
-    if (hold === undefined) return `the backup ${time} is of an earlier release, which took no hold`;
-    if (hold.id === null)
-      return `the backup ${time} had no hold (${hold.reason}), which is harmless only if no transaction was running`;
-    ids.add(hold.id);
-  }
-  if (ids.size > 1) return "the backups of the nodes had no hold in common, as `murmur backup --together` takes it";
-  const absent = members.filter((id) => !used.some(({ node }) => node === id));
-  if (absent.length === 0) return undefined;
-  return `the backups of ${absent.join(", ")} must have the same hold (${[...ids].join("")}), as \`murmur backup --together\` takes it`;
+  const own = parts.filter(({ time }) => time === done.time);
+  const isClusterStopped =
+    record.id === null &&
+    record.reason === NO_NODE_ANSWERED &&
+    Object.values(done.nodes).every(({ stopped }) => stopped);
+  if (own.length === 0 || isClusterStopped) return undefined;
+
+  // The other hosts of a common hold may still be copying, so the folder has only their earlier backups.
+  const joined = late === undefined ? [] : members.filter((id) => !late.includes(id));
+  const others = parts.filter((part) => !own.includes(part) && !joined.includes(part.node));
+  return halfTransactionRisk([...own, ...others], [...earlier, done], joined);
 }

@@ -11,24 +11,18 @@ import type { ClusterConfig } from "../../core/config/cluster.js";
 import { publicNameOf } from "../../core/ring/generations.js";
 import { noteBackup } from "../../server/archive/backup-notes.js";
 import type { CopyCounts } from "../../server/storage/backup-entries.js";
-import {
-  type Backup,
-  BackupError,
-  backedUpFile,
-  backupsIn,
-  type HoldRecord,
-  NewBackup,
-} from "../../server/storage/backup-folder.js";
+import { type Backup, BackupError, backedUpFile, backupsIn, NewBackup } from "../../server/storage/backup-folder.js";
 import { backupFormatOf, missingRecordsOf, type Part, readPart } from "../../server/storage/backup-parts.js";
 import { type JobResult, Snapshots } from "../../server/storage/backup-threads.js";
 import { errorCode } from "../../server/storage/errors.js";
+import { type StoppedPeriod, stoppedPeriodOf } from "../../server/storage/stopped-period.js";
 import { checkNodeIds, timeoutMsIn } from "../arguments.js";
 import { configPath, loadConfig, sourceOf } from "../connection/cluster.js";
 import { EXIT, type ExitCode, failure, usage } from "../exit.js";
 import { inOneLine } from "../output/one-line.js";
 import { commandLine, counted, grouped, print, printJson, say, sayFailure, span, table } from "../output/terminal.js";
 import { missingRecordsText, partsAt, restoredMembers } from "./backup-fit.js";
-import { openWithinHold, type StoresHere, sayHoldRisk } from "./backup-hold.js";
+import { openWithinHold, riskOfNewBackup, type StoresHere, type TakenHold } from "./backup-hold.js";
 
 /** The options of every command that works on the stores of this machine. */
 export interface StoreOptions {
@@ -49,6 +43,8 @@ const MIB = 1024 * 1024;
 /** How long a backup waits for others in its folder. There is a limit, so that cron jobs do not pile up for ever. */
 const WAIT = "6h";
 const RETRY_MS = 250;
+const HOLD_REMEDY =
+  "back up again while all members are up, and on several hosts at the same time with --together; with tokens, the command needs one with the role backup (docs/backup.md#transactions)";
 
 // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
 export async function backup(
@@ -65,14 +61,15 @@ export async function backup(
   const { fresh, hold, copies } = await copyStores(dir, { config, nodes, stores: nodes.map(storeOf) }, options);
   let isComplete = true;
   const ownParts: Part[] = [];
-  for (const { node, chain, earlier, target, result } of copies) {
+  for (const { node, chain, earlier, target, result, stopped } of copies) {
     if ("error" in result) {
       sayFailure(`${node} was not backed up: ${result.error}`);
       isComplete = false;
       continue;
     }
     const { rows, written, gone, damaged, gaps, bytes, incarnation } = result;
-    fresh.add(node, { rows, written, gone, damaged, bytes, chain, incarnation, mark: config.archive && result.mark });
+    const mark = config.archive && result.mark;
+    fresh.add(node, { rows, written, gone, damaged, bytes, chain, incarnation, stopped, mark });
     ownParts.push(readPart(node, fresh.time, [...earlier, target]));
     if (damaged + gaps === 0) continue;
     sayDamage(node, result);
@@ -80,7 +77,7 @@ export async function backup(
     isComplete = false;
   }
   const done = withRemedy(dir, () =>
-    fresh.finish(backupFormatOf(ownParts), hold, backedUpFile(config), config.archive?.folder),
+    fresh.finish(backupFormatOf(ownParts), hold.record, backedUpFile(config), config.archive?.folder),
   );
   for (const [node, { mark }] of Object.entries(done.nodes)) {
     try {
@@ -111,7 +108,11 @@ export async function backup(
       isComplete = false;
     } else say(`${leftOut}: run this command on its host too`);
   }
-  sayHoldRisk(ownParts, done, options.together === true);
+  const risk = riskOfNewBackup(done, parts, fresh.earlier, hold);
+  if (risk !== undefined) {
+    sayFailure(`the backup is kept, but a restore may have half a transaction: ${risk}\n${HOLD_REMEDY}`);
+    isComplete = false;
+  }
   if (config.archive?.hasOwnBackups) {
     const room = `which takes up to three times the size of each store in ${config.archive.folder}`;
     say(`the nodes also back themselves up, ${room}; \`backups: false\` in \`archive\` turns that off`);
@@ -127,7 +128,7 @@ export async function backup(
     const remedy = isWholeCluster
       ? `to restore it: ${command}`
       : `to restore only ${saved.join(", ")}: ${command}; for the whole cluster see docs/backup.md#several-hosts`;
-    const next = missing.length === 0 ? `; ${remedy}` : "";
+    const next = missing.length === 0 && risk === undefined ? `; ${remedy}` : "";
     say(`backed up in ${span(performance.now() - startedMs)}${next}`);
   }
   return isComplete ? EXIT.ok : EXIT.failure;
@@ -135,8 +136,14 @@ export async function backup(
 
 interface CopiedStores {
   readonly fresh: NewBackup;
-  readonly hold: HoldRecord;
-  readonly copies: readonly (ReturnType<NewBackup["plan"]> & { readonly node: string; readonly result: JobResult })[];
+  readonly hold: TakenHold;
+  readonly copies: readonly CopiedStore[];
+}
+
+interface CopiedStore extends ReturnType<NewBackup["plan"]> {
+  readonly node: string;
+  readonly stopped: StoppedPeriod | null;
+  readonly result: JobResult;
 }
 
 async function copyStores(dir: string, here: StoresHere, options: BackupOptions): Promise<CopiedStores> {
@@ -150,8 +157,9 @@ async function copyStores(dir: string, here: StoresHere, options: BackupOptions)
   try {
     const openedMs = Date.now();
     const hold = await openWithinHold(here, snapshots, options);
+    const periods = stores.map((store) => stoppedPeriodOf(store, openedMs));
     const fresh = early ?? (await backupWhenFree(dir, config.cluster, { timeout, timeoutMs }, openedMs));
-    const plans = nodes.map((node) => ({ node, ...fresh.plan(node) }));
+    const plans = nodes.map((node, index) => ({ node, stopped: periods[index] ?? null, ...fresh.plan(node) }));
     const results = await snapshots.copy(plans.map(({ earlier, target }) => ({ files: earlier, target })));
     return { fresh, hold, copies: plans.map((plan, index) => ({ ...plan, result: results[index] as JobResult })) };
   } finally {

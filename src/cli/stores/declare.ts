@@ -3,7 +3,18 @@
  * `restore` and `upgrade-store`.
  */
 import type { Command } from "commander";
-import { ARCHIVE, AS_OF, CONFIG, DATA, declare, JSON_OUT, type OnExit, SOURCE, TOKEN_FILE } from "../options.js";
+import {
+  ALLOW_INCONSISTENT,
+  ARCHIVE,
+  AS_OF,
+  CONFIG,
+  DATA,
+  declare,
+  JSON_OUT,
+  type OnExit,
+  SOURCE,
+  TOKEN_FILE,
+} from "../options.js";
 
 export function addStoreCommands(program: Command, onExit: OnExit): void {
   declare(program, "backup", "back up the nodes on this machine, while they run; later backups store only changes", [
@@ -53,6 +64,7 @@ export function addStoreCommands(program: Command, onExit: OnExit): void {
     .addOption(SOURCE())
     .option("--replace", "move existing data aside, and print where it is (default: fail if there is any)")
     .option("--force", "restore even if records may be missing because the layout has changed or the archive has gaps")
+    .addOption(ALLOW_INCONSISTENT())
     .addOption(CONFIG())
     .addOption(DATA())
     .addOption(JSON_OUT())

@@ -35,12 +35,19 @@ import { clusterFolderOf, reachIn } from "./archive-folder.js";
 import { type AsOfOptions, cutNamed, instantText } from "./as-of.js";
 import { withRemedy } from "./backup.js";
 import { restoredMembers } from "./backup-fit.js";
+import { type InconsistentOptions, refuseInconsistent } from "./inconsistent.js";
 import { forksText, latestCutMs, otherTimesText, periodsTable, WITHOUT_ARCHIVE, whyNotReached } from "./time-advice.js";
 
 interface PointOptions extends AsOfOptions {
   /** The only bucket that will be read. */
   readonly bucket?: string;
   readonly force?: boolean | undefined;
+}
+
+interface TransactionRisk {
+  readonly reason: string;
+  /** Without a remedy the risk is only a warning: it is remote, or `--force` has accepted it. */
+  readonly remedy?: string;
 }
 
 const SKEW_WARNING_MS = 1000;
@@ -127,7 +134,7 @@ function refusalOfForks(
 
 export class PointInTime {
   /** Why the backups may have half a transaction, or undefined if they cannot. */
-  transactionRisk: string | undefined;
+  transactionRisk: TransactionRisk | undefined;
   readonly folded: Map<string, Folded> = new Map();
   private readonly failures = new Map<string, string>();
   private readonly damaged = new Set<ArchiveFile>();
@@ -175,14 +182,36 @@ export class PointInTime {
     if (skewMs > SKEW_WARNING_MS) say(`warning: ${skew}, so the result may be earlier or later by as much`);
 
     if (!hasTransactions) return;
-    if (isForced) this.transactionRisk = "the archives of too few replicas reach that time";
-    if (isForced || members.length === 1) return;
-    // A node that writes an archive holds its transactions at the cuts, even if its run has no backup.
-    const unheld = absent.filter((node) => !reach.hasFileAt(node, this.atMs)).join(", ");
-    if (skewMs >= CUT_SKEW_MS_MAX) this.transactionRisk = skew;
-    else if (unheld !== "")
-      this.transactionRisk = `${unheld} wrote no archive then, which is harmless for a node that was down`;
-    else if (skewsMs.includes(null)) this.transactionRisk = "the members had not all compared their clocks";
+    if (isForced) this.transactionRisk = { reason: "the archives of too few replicas reach that time" };
+    else if (members.length > 1) this.transactionRisk = this.riskAtCut(absent, skewMs >= CUT_SKEW_MS_MAX && skew);
+  }
+
+  /** Refuses or warns if `subject`, such as "the export", may have half a transaction. */
+  checkTransactions(subject: string, options: InconsistentOptions): void {
+    const { reason, remedy } = this.transactionRisk ?? {};
+    if (reason === undefined) return;
+    const sentence = `${subject} may have half a transaction: ${reason}`;
+    if (remedy === undefined) say(`warning: ${sentence}`);
+    else refuseInconsistent([sentence], () => remedy, options);
+  }
+
+  /** A node that writes an archive holds its transactions at the cuts, even if its run has no backup. */
+  private riskAtCut(absent: readonly string[], skew: string | false): TransactionRisk | undefined {
+    const { reach, atMs } = this;
+    if (skew) return { reason: skew, remedy: "choose a time at which the clocks were closer, and check NTP" };
+
+    const silent = absent.filter((node) => !reach.hasFileAt(node, atMs));
+    const strangers = silent.filter((node) => !reach.hasFileUpTo(node, atMs)).join(", ");
+    if (strangers !== "") {
+      const remedy = `choose a later time, or copy the archives of all hosts into ${this.clusterFolder}`;
+      return { reason: `${strangers} had written no archive up to that time`, remedy };
+    }
+
+    // Both of these are usual while a member is down, and the archive is needed most at such times.
+    if (silent.length > 0)
+      return { reason: `${silent.join(", ")} wrote no archive then, which is harmless for a node that was down` };
+    const haveCompared = [...this.folded.values()].every(({ skewMs }) => skewMs !== null);
+    return haveCompared ? undefined : { reason: "the members had not all compared their clocks" };
   }
 
   /** Tries the node's backups, the newest first. */

@@ -6,23 +6,24 @@
  */
 import { resolve } from "node:path";
 import type { CopyCounts } from "../../server/storage/backup-entries.js";
-import { type Backup, backupAt, backupsIn, isUpTo } from "../../server/storage/backup-folder.js";
-import { type MissingRecords, missingRecordsOf, type Part } from "../../server/storage/backup-parts.js";
+import { type Backup, backupAt, backupsIn } from "../../server/storage/backup-folder.js";
+import type { Part } from "../../server/storage/backup-parts.js";
 import { restoreAll } from "../../server/storage/backup-threads.js";
 import { StorageOpenError } from "../../server/storage/errors.js";
 import { RestoredStore } from "../../server/storage/restored-store.js";
 import { configPath } from "../connection/cluster.js";
-import { CommandFailure, EXIT, type ExitCode, failure, usage } from "../exit.js";
+import { EXIT, type ExitCode, failure, usage } from "../exit.js";
 import { commandLine, grouped, print, printJson, say, table } from "../output/terminal.js";
 import type { AsOfOptions } from "./as-of.js";
 import { folderAndNodes, nodesNamed, type StoreOptions, sayDamage, withRemedy } from "./backup.js";
-import { missingRecordsText, nodesIn, partsAt, restoredMembers, timeOf } from "./backup-fit.js";
-import { halfTransactionRisk } from "./backup-hold.js";
+import { coversAllMembers, nodesIn, partsAt, restoredMembers, timeOf } from "./backup-fit.js";
+import type { InconsistentOptions } from "./inconsistent.js";
 import { openPointInTime, type PointInTime } from "./point-in-time.js";
+import { checkBackups, checkPoint, type Flaws, type Named } from "./restore-checks.js";
 import { type BackupOfNode, checkClusterFile, sourceFor } from "./restore-file.js";
 import { keepRevocations, type RestoredTokens, sayTokens, type TokenSources } from "./restore-tokens.js";
 
-export interface RestoreOptions extends StoreOptions, AsOfOptions {
+export interface RestoreOptions extends StoreOptions, AsOfOptions, InconsistentOptions {
   readonly at?: string;
   readonly replace?: boolean;
   readonly force?: boolean;
@@ -38,16 +39,12 @@ interface Plan {
 }
 
 /** What is to be restored, and what may be wrong with it. */
-interface Choice {
+interface Choice extends Flaws {
   readonly sources: readonly Pick<Plan, "node" | "time" | "files">[];
   readonly parts: readonly Part[];
-  readonly missing: readonly MissingRecords[];
-  readonly risk: string | undefined;
   /** How the cluster file differs from the restored time. */
   readonly differences: readonly string[];
 }
-
-type Named = ReturnType<typeof nodesNamed> & { readonly path: string | undefined };
 
 export async function restore(
   first: string | undefined,
@@ -63,7 +60,9 @@ export async function restore(
   if (dir === undefined) throw usage("name the folder of the backups, or a time in the archive with --as-of");
   try {
     const choice =
-      point === undefined ? chooseBackups(dir, backups, named, at, options) : choosePoint(dir, point, named);
+      point === undefined
+        ? await chooseBackups(dir, backups, named, at, options)
+        : await choosePoint(dir, point, named, options);
     return await writeStores(
       choice,
       { config: named.config, data: options.data, dir, backups, archive: point?.clusterFolder },
@@ -74,7 +73,8 @@ export async function restore(
   }
 }
 
-function choosePoint(dir: string, { backups, transactionRisk: risk }: PointInTime, named: Named): Choice {
+async function choosePoint(dir: string, point: PointInTime, named: Named, options: RestoreOptions): Promise<Choice> {
+  const { backups } = point;
   const { nodes } = named;
   const { members, differences } = checkClusterFile(dir, backupsOf(nodesIn(backups), backups), named);
   // A member whose archive is left out may be named alone: each host restores its own node, and its old data must go.
@@ -89,17 +89,17 @@ function choosePoint(dir: string, { backups, transactionRisk: risk }: PointInTim
     say(`${node} gets an empty store, and fetches its records from the others`);
     return { node, time: "none", files: [] };
   });
-  if (risk !== undefined) say(`warning: the cluster may have half a transaction: ${risk}`);
-  return { sources, parts: partsAt(dir, backups, nodes), missing: [], risk, differences };
+  const flaws = await checkPoint(point, members, named, options);
+  return { sources, parts: partsAt(dir, backups, nodes), ...flaws, differences };
 }
 
-function chooseBackups(
+async function chooseBackups(
   dir: string,
   backups: readonly Backup[],
   named: Named,
   at: string | undefined,
   options: RestoreOptions,
-): Choice {
+): Promise<Choice> {
   const { nodes } = named;
   const own = backupsOf(nodes, backups, at);
   const compared = own.length > 0 ? own : backupsOf(nodesIn(backups), backups, at);
@@ -109,11 +109,8 @@ function chooseBackups(
   // Members that are not restored here may be restored on their own hosts, so their parts count too.
   const others = coversAllMembers(parts) ? [] : nodesIn(backups).filter((id) => !nodes.includes(id));
   const all = [...parts, ...partsAt(dir, backups, others, at)];
-  const missing = checkFit(dir, backups, { own: parts, parts: all }, at, options);
-  const risk = halfTransactionRisk(all, backups);
-  const condition = coversAllMembers(parts) ? "" : "if the other nodes are restored too, ";
-  if (risk !== undefined) say(`warning: ${condition}the cluster may have half a transaction: ${risk}`);
-  return { sources, parts, missing, risk, differences };
+  const flaws = await checkBackups({ dir, backups, at, parts: all }, named, options);
+  return { sources, parts, ...flaws, differences };
 }
 
 /** The newest backup up to `at` of each of these nodes that has one. */
@@ -161,58 +158,6 @@ async function writeStores(
     for (const { store } of plans) store.cancel();
     throw error;
   }
-}
-
-/** Whether the parts are those of all members of their time. */
-function coversAllMembers(parts: readonly Part[]): boolean {
-  const members = restoredMembers(parts);
-  return members.length > 0 && members.every((id) => parts.some(({ node }) => node === id));
-}
-
-/**
- * Ends the command if records may be missing, unless that is forced. `own` are the parts that are restored here. One
- * node alone only gets a warning: mostly it joins a running cluster, from which it fetches what it lacks.
- */
-function checkFit(
-  dir: string,
-  backups: readonly Backup[],
-  { own, parts }: { readonly own: readonly Part[]; readonly parts: readonly Part[] },
-  at: string | undefined,
-  { force }: RestoreOptions,
-): MissingRecords[] {
-  const absent = restoredMembers(parts).filter((id) => !parts.some(({ node }) => node === id));
-  if (absent.length > 0) {
-    const condition = "their records are missing unless they keep their data, or are restored from another folder";
-    say(`${dir} has no backup of that time of these members: ${absent.join(", ")}; ${condition}`);
-  }
-  const missing = missingRecordsOf(parts);
-  if (missing.length === 0) return missing;
-  const text = missingRecordsText(parts, missing);
-  if (force) {
-    say(`warning: ${text}`);
-    return missing;
-  }
-  const time = lastFittingTime(dir, backups, at);
-  const earlier =
-    time === undefined ? "no earlier backup in this folder is complete" : `--at ${time} takes the last complete backup`;
-  if (own.length > 1) {
-    const sentence = `nothing was restored: ${text}\n${earlier}; --force restores this one anyway`;
-    throw new CommandFailure(EXIT.failure, sentence, { ok: false, missing });
-  }
-  say(
-    `warning: if the other nodes are restored too, ${text}\n${earlier}; beside nodes that keep their data, nothing is missing`,
-  );
-  return missing;
-}
-
-/** The last time up to `at` at which all members had a part, and these fit together. */
-function lastFittingTime(dir: string, backups: readonly Backup[], at: string | undefined): string | undefined {
-  const nodes = nodesIn(backups);
-  return backups.findLast((backup) => {
-    if (!isUpTo(backup, at)) return false;
-    const parts = partsAt(dir, backups, nodes, backup.time);
-    return coversAllMembers(parts) && missingRecordsOf(parts).length === 0;
-  })?.time;
 }
 
 /** A node that joined after the backup has the later layout, and records that the restored cluster must not get. */

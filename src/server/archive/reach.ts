@@ -131,8 +131,17 @@ export class Reach {
 
   /** Whether a node has written a file for this cut, in any of its histories. */
   hasFileAt(node: NodeId, atMs: number): boolean {
+    return this.filesOf(node).some(({ endMs }) => endMs === atMs);
+  }
+
+  /** Whether a node has written a file for this cut, or an earlier file. */
+  hasFileUpTo(node: NodeId, atMs: number): boolean {
+    return this.filesOf(node).some(({ endMs }) => endMs <= atMs);
+  }
+
+  private filesOf(node: NodeId): ArchiveFile[] {
     const runs = (this.hasFork(node) ? this.allRuns : this.runs).get(node);
-    return [...(runs?.values() ?? [])].flat().some(({ endMs }) => endMs === atMs);
+    return [...(runs?.values() ?? [])].flat();
   }
 
   /** The last cut that any file of a node reaches, or 0. */

@@ -19,6 +19,7 @@ import { errorCode } from "./errors.js";
 import { syncDirectory, syncFile } from "./files.js";
 import { FIRST_FORMAT, NEWEST_FORMAT, USUAL_FORMAT } from "./format.js";
 import { type Connection, lockDirectory } from "./open.js";
+import type { StoppedPeriod } from "./stopped-period.js";
 
 /** One file in a node's chain: the time of its backup, and its level (see `nextChain`). */
 export interface ChainLink {
@@ -38,6 +39,8 @@ export interface NodeBackup {
   readonly chain: readonly ChainLink[];
   /** Backups of releases up to 0.4.0 lack this. */
   readonly incarnation?: BackedUpIncarnation | undefined;
+  /** It is null if the node was running. Backups of releases up to 0.11.0, and a node's own backups, lack this. */
+  readonly stopped?: StoppedPeriod | null | undefined;
   /** The backup's place in the node's archive. */
   readonly mark?: Mark | undefined;
   /** The paths of the chain's files and of a temporary one that follows them: see archive/fold.ts. No manifest has this. */

@@ -282,20 +282,30 @@ test("a restore says whether transactions are whole, and keeps later revocations
 
   for (const [seconds, risk] of [[30], [40, /differed by 40 ms/], [50, /n3 wrote no archive/], [60]] as const) {
     rmSync(cluster.config.data, { recursive: true });
-    const { code, stdout, stderr } = await murmur([
-      "restore",
-      cluster.dir,
-      "--as-of",
-      timeAt(seconds),
-      "--json",
-      "--config",
-      cluster.file,
-    ]);
+    const words = ["restore", cluster.dir, "--as-of", timeAt(seconds), "--json", "--config", cluster.file];
+    if (seconds === 40) {
+      const refused = await murmur(words);
+      assert.deepEqual([refused.code, JSON.parse(refused.stdout).code], [1, "inconsistent"]);
+      words.push("--allow-inconsistent");
+    }
+    const { code, stdout, stderr } = await murmur(words);
     assert.equal(code, 0, stderr);
     assert.equal(JSON.parse(stdout).wholeTransactions, risk === undefined, stderr);
     if (risk !== undefined) assert.match(stderr, risk);
     assert.deepEqual(withBackup([join(n1.dataDir, "store.db")], storedTokens).revokedIds, ["leaked"]);
   }
+});
+
+test("a time at which a member had never written an archive is refused, if there are transactions", async (context) => {
+  const cluster = await started(context);
+  await cluster.commit(noteOf("transactions"));
+  await cluster.runTo(30);
+  await cluster.stop();
+  rmSync(cluster.nodes[2].folder, { recursive: true });
+  const words = [cluster.dir, "--as-of", timeAt(30), "--replace", "--config", cluster.file];
+  const { code, stderr } = await murmur(["restore", ...words]);
+  assert.equal(code, 1);
+  assert.match(stderr, /n3 had written no archive up to that time\n.*--allow-inconsistent/);
 });
 
 test("a time has a zone or is relative, and is rounded down", async () => {

@@ -72,7 +72,7 @@ export async function restore(operator: Operator, cut?: Backup): Promise<void> {
       for (const [name, { isRevoked }] of site.tokens)
         if (!isRevoked && !tokens.includes(name)) site.tokens.delete(name);
       site.writeFile();
-      const words = [...(folder ? [folder] : []), "--replace", ...optionsOf({ "as-of": asOf })];
+      const words = [...(folder ? [folder] : []), "--replace", ...wordsOfCut(asOf)];
       const { stdout } = await site.anyDoors(random).command("restore", words);
       site.past.hasWholeBank &&= JSON.parse(stdout).wholeTransactions;
     };
@@ -146,5 +146,10 @@ export async function follow(operator: Operator, advice: string): Promise<void> 
 
 /** The options of `export` and `bucket rewind` that choose a backup or a cut. */
 export function wordsOf({ folder, asOf }: Backup): string[] {
-  return optionsOf({ "from-backup": folder, "as-of": asOf });
+  return [...optionsOf({ "from-backup": folder }), ...wordsOfCut(asOf)];
+}
+
+/** A cut beside a wrong clock is rejected without this option. With it the command warns, and the bank checks that. */
+function wordsOfCut(asOf: string | undefined): string[] {
+  return asOf === undefined ? [] : ["--as-of", asOf, "--allow-inconsistent"];
 }
