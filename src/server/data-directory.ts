@@ -5,7 +5,6 @@
 
 import { readStateRecord } from "../core/cluster-log/records.js";
 import type { ClusterConfig } from "../core/config/cluster.js";
-import { rulesText } from "../core/membership/shared-settings.js";
 import { definitionsOf } from "../core/node/bucket-definitions.js";
 import { type Storage, StorageDamage, type Write } from "../core/ports.js";
 import { WHOLE_SHELF } from "../core/replica/buckets/shelf-records.js";
@@ -22,8 +21,8 @@ import {
 } from "../core/ring/layout.js";
 import { layoutSpecOf } from "../core/ring/ring.js";
 import { equalBytes, MalformedBytes, utf8 } from "../util/bytes.js";
+import { keyHiddenByRules } from "./changed-redis-rules.js";
 import { hiddenRedisKeys } from "./hidden-redis-keys.js";
-import { presentBuckets } from "./present-buckets.js";
 import { knownRemoval } from "./removal.js";
 
 const RECORD_KEY = ownKey("layout");
@@ -161,6 +160,8 @@ function settingMismatches(storage: Readable, file: ClusterConfig, first: Layout
   }
   const hidden = hiddenRedisKeys(storage, file);
   if (hidden !== undefined) refusals.push({ at: ["redis", "keys"], sentence: hidden });
+  const ofRules = hidden === undefined ? keyHiddenByRules(storage, file) : undefined;
+  if (ofRules !== undefined) refusals.push({ at: ["redis", "rules"], sentence: ofRules });
   return refusals;
 }
 
@@ -182,24 +183,6 @@ export function storedLayout(storage: Pick<Storage, "durable">): Layout | "damag
     if (error instanceof StorageDamage || error instanceof MalformedBytes) return "damaged";
     throw error;
   }
-}
-
-const RULES_KEY = ownKey("redis-rules");
-
-/**
- * Stores the rules for Redis clients. Returns a warning if they have changed while there are records, which the new
- * rules may hide.
- */
-export function noteRedisRules(storage: Storage, config: ClusterConfig): string | undefined {
-  const noted = readOwnRecord(storage, RULES_KEY);
-  const before = noted === undefined ? rulesText({}) : Buffer.from(noted).toString();
-  const now = rulesText(config);
-  if (before === now) return undefined;
-  storage.commit([ownRecord(RULES_KEY, utf8(now))], () => {});
-  storage.release();
-  if (presentBuckets(storage).length === 0) return undefined;
-  const remedy = "keys stay in their former buckets, where Redis' clients do not find them; export and import them";
-  return `redis.rules were ${before}, and are ${now}: ${remedy}`;
 }
 
 const NAME_KEY = ownKey("cluster");

@@ -3,13 +3,15 @@
  * `redis-exact`, and would no longer find what they have written to the bucket `redis`. The reverse holds too.
  */
 import { type ClusterConfig, EXACT_BUCKET, EXACT_LINE, REDIS_BUCKET } from "../core/config/cluster.js";
-import { type AnyLattice, latticeNamed } from "../core/crdt/registry.js";
-import type { Storage, StoreEntry } from "../core/ports.js";
+import type { AnyLattice } from "../core/crdt/registry.js";
+import type { Storage } from "../core/ports.js";
+import { kindOfStoredType, latticeOfStoredType } from "../core/replica/buckets/stored-buckets.js";
 import { readSlice, type Slice, type SliceSize } from "../core/replica/slice.js";
 import {
   ALL_RECORDS,
   bucketIn,
   isSoundRecord,
+  keyIn,
   ownKey,
   ownRecord,
   readOwnRecord,
@@ -24,6 +26,8 @@ type Readable = Pick<Storage, "durable" | "scan">;
  * change.
  */
 const EXACT_KEY: Uint8Array = ownKey("redis-exact");
+/** In a bucket of another type, Redis' clients have never found a key. */
+const REDIS_TYPES = ["redis", "register"];
 const SLICE: SliceSize = { rowsMax: 4096, bytesMax: 16 * 1024 * 1024 };
 
 /** Says which keys of this store the cluster file would hide from Redis' clients, or returns undefined if none. */
@@ -54,19 +58,31 @@ export function wasExact(storage: Readable): boolean {
 }
 
 export function holdsValues(storage: Readable, bucket: string): boolean {
-  const stored = presentBuckets(storage).find((each) => each.bucket === bucket);
-  const lattice: AnyLattice | undefined = stored && latticeNamed(stored.type);
-  if (lattice === undefined) return false;
+  return findValue(storage, [bucket], () => true) !== undefined;
+}
+
+/** The first key of these buckets that is wanted and has a value. */
+export function findValue(
+  storage: Readable,
+  buckets: readonly string[],
+  isWanted: (bucket: string, key: Uint8Array) => boolean,
+): { readonly bucket: string; readonly key: Uint8Array } | undefined {
+  const present = presentBuckets(storage).filter(
+    ({ bucket, type }) => buckets.includes(bucket) && REDIS_TYPES.includes(kindOfStoredType(type).type),
+  );
+  const byStoredName = new Map(present.map((each) => [each.storedName, each]));
   const nowMs = Date.now();
-  // A damaged record is left to the checks of its other replicas.
-  const hasValue = ({ key, value }: StoreEntry): boolean =>
-    bucketIn(key) === stored?.storedName &&
-    isSoundRecord(key, value) &&
-    !lattice.isAbsent(lattice.decode(stateOfRecord(key, value)), nowMs);
-  for (let from: Uint8Array | undefined = ALL_RECORDS.from; from !== undefined; ) {
+  for (let from: Uint8Array | undefined = present.length > 0 ? ALL_RECORDS.from : undefined; from !== undefined; ) {
     const { entries, next }: Slice = readSlice(storage, from, ALL_RECORDS.to, SLICE);
-    if (entries.some(hasValue)) return true;
+    for (const { key, value } of entries) {
+      const stored = byStoredName.get(bucketIn(key));
+      const lattice: AnyLattice | undefined = stored && latticeOfStoredType(stored.type);
+      // A damaged record is left to the checks of its other replicas.
+      if (stored === undefined || lattice === undefined || !isSoundRecord(key, value)) continue;
+      if (isWanted(stored.bucket, keyIn(key)) && !lattice.isAbsent(lattice.decode(stateOfRecord(key, value)), nowMs))
+        return { bucket: stored.bucket, key: keyIn(key) };
+    }
     from = next;
   }
-  return false;
+  return undefined;
 }

@@ -32,8 +32,9 @@ import type { Layout } from "../core/ring/layout.js";
 import { layoutSpecOf, replicationText } from "../core/ring/ring.js";
 import { NodeArchive } from "./archive/node-archive.js";
 import { lastFileBeforeStop } from "./archive/stop-note.js";
+import { noteRedisRules } from "./changed-redis-rules.js";
 import { fileSettingsOf } from "./cluster-file/file-settings.js";
-import { asStored, noteCluster, noteRedisRules, noteSpelling, openLayout, startRefusals } from "./data-directory.js";
+import { asStored, noteCluster, noteSpelling, openLayout, startRefusals } from "./data-directory.js";
 import { noteRedisKeys } from "./hidden-redis-keys.js";
 import { createHttpServer, type HttpServer } from "./http/server/server.js";
 import { loadWebFiles } from "./http/web-files.js";
@@ -238,8 +239,6 @@ class Starting {
     const { config, log } = this.options;
     this.config = asStored(storage, config);
     if (config.dataWarning !== undefined) log.warn(config.dataWarning);
-    const changedRules = noteRedisRules(storage, config);
-    if (changedRules !== undefined) log.warn(changedRules);
     if (this.config === config) return noteSpelling(storage);
     for (const [name, former] of config.formerBuckets ?? []) {
       const remedy = `write "${former}" to keep it so, or "${name}" for a new bucket of that name`;
@@ -256,6 +255,7 @@ class Starting {
     openLayout(storage, layoutSpecOf(this.config), (opened) => {
       if (!opened.ok) return this.fail(`${opened.message} (data directory ${this.options.dataDir})`);
       noteRedisKeys(storage, this.config);
+      noteRedisRules(storage, this.options.config);
       this.awaitClock(opened.layout, () => this.listen(node, opened.layout, mayAsk));
     });
   }

@@ -68,6 +68,8 @@ export interface RedisSettings {
   readonly rules?:
     | readonly { readonly keys?: string | undefined; readonly db?: number | undefined; readonly bucket: string }[]
     | undefined;
+  /** The buckets whose keys a change of the rules may hide. */
+  readonly mayHide?: readonly string[] | undefined;
   /** With `ordered`, a MULTI over several keys runs as a pipeline, and is not refused. */
   readonly multi?: OneOf<"ordered"> | undefined;
 }

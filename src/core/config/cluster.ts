@@ -170,6 +170,8 @@ export interface RedisConfig {
   readonly isMultiOrdered: boolean;
   /** Set if the keys that no rule places lie in `EXACT_BUCKET`. */
   readonly isExact?: true;
+  /** The buckets whose keys a change of the rules may hide. */
+  readonly mayHide?: readonly string[];
 }
 
 /** Absolute paths of PEM files. `{id}` in a path stands for the node's id. */

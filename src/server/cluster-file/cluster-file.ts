@@ -436,11 +436,12 @@ function archiveOf(archive: NonNullable<ClusterShape["archive"]>, beside: string
   return { folder: fileNamed(folder, beside), keepMs, hasOwnBackups: backups };
 }
 
-function redisOf({ keys, rules, multi }: NonNullable<ClusterShape["redis"]>): RedisConfig {
+function redisOf({ keys, rules, multi, mayHide }: NonNullable<ClusterShape["redis"]>): RedisConfig {
   return {
     rules: (rules ?? []).map(({ db = 0, keys = "*", bucket }) => ({ db, prefix: keys.slice(0, -1), bucket })),
     isMultiOrdered: multi === "ordered",
     ...(keys === "exact" ? { isExact: true } : {}),
+    ...(mayHide ? { mayHide } : {}),
   };
 }
 

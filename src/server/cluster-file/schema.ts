@@ -401,6 +401,11 @@ const redis = section("a map such as { keys: exact }, or with rules or multi", {
         " several keys are atomic. Default: none: keys are merged.",
     ),
   rules: list("a list of rules", redisRule).nullish(),
+  mayHide: list("a list of bucket names", name("a bucket name"))
+    .nullish()
+    .describe(
+      "The buckets whose keys a change of the rules may hide. Default: none: a node refuses to start with such a change.",
+    ),
   multi: word("ordered (or no such line)", ["ordered"])
     .optional()
     .describe(

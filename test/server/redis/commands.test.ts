@@ -2,10 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { parseClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
-import { noteRedisRules } from "../../../src/server/data-directory.js";
-import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { eventually } from "../../eventually.js";
 import { nodeFor, type Shown, scanned } from "./harness.js";
 
@@ -226,22 +223,6 @@ test("with multi: ordered a transaction of several keys runs as a pipeline", asy
   const client = await (await nodeFor(context, "  multi: ordered")).open();
   const replies = await client.pipeline(["MULTI", "SET a 1", "INCR x:b", "PUBLISH c m", "MGET a x:b", "EXEC"]);
   assert.deepEqual(replies.at(-1), ["+OK", 1, 0, ["1", "1"]]);
-});
-
-test("a node warns once when rules have changed over stored rows", () => {
-  const cluster = new SimCluster({ seed: 1, nodes: 1, replication: 1 });
-  cluster.startAll();
-  const noted = (prefix: string) => {
-    const redis = { rules: [{ db: 0, prefix, bucket: "b" }], isMultiOrdered: false };
-    const warning = noteRedisRules(cluster.storage("n1"), { ...cluster.config, redis });
-    cluster.run(100);
-    return warning;
-  };
-  assert.equal(noted("a"), undefined);
-  const key = { bucket: "b", key: Uint8Array.of(97), context: EMPTY_CONTEXT };
-  cluster.write("n1", { ...key, op: { kind: "delete" }, level: "ONE", timeoutMs: 1000 });
-  assert.match(String(noted("c")), /^redis.rules were 0\/a\* in b, and are 0\/c\* in b: keys stay/);
-  assert.equal(noted("c"), undefined);
 });
 
 test("rules that cannot work are mistakes of the cluster file", () => {

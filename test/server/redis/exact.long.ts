@@ -208,3 +208,26 @@ test("a cluster with merged keys refuses the line until they are exported, and t
   cluster.writeFile(cluster.file, merged);
   assert.match(await cluster.refusalOf("n2", cluster.file), /put that line back/);
 });
+
+test("a node refuses a new rule that would hide its keys, unless the file says that it may", async (context) => {
+  const cluster = await ProcessCluster.create({ nodes: 1, lines: ["redis: { keys: exact }"] });
+  context.after(() => cluster.close());
+  const ask = async (command: string) => (await RawClient.to(portOf(cluster.url("n1")))).ask(command);
+  const changeTo = async (redis: string) => {
+    if (cluster.running.includes("n1")) await cluster.kill("n1", "SIGTERM");
+    cluster.writeFile(cluster.file, { lines: [`redis: { keys: exact, ${redis} }`] });
+  };
+  await cluster.startAll();
+  await ask("SET lock:a 1");
+
+  const rules = 'rules: [{ keys: "lock:*", bucket: locks }]';
+  await changeTo(rules);
+  assert.match(await cluster.refusalOf("n1", cluster.file), /would hide keys of the bucket redis-exact .*"lock:a"/);
+  await changeTo(`${rules}, mayHide: [redis-exact]`);
+  await cluster.startAll();
+  await changeTo(rules);
+  await cluster.startAll();
+  await ask("SET lock:b 1");
+  await changeTo("rules: []");
+  assert.match(await cluster.refusalOf("n1", cluster.file), /would hide keys of the bucket locks .*"lock:b"/);
+});
