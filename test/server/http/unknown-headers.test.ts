@@ -1,6 +1,7 @@
 /** A node refuses a header of its own prefix that it does not know, and takes all that its clients send. */
 
 import assert from "node:assert/strict";
+import { readdirSync, readFileSync } from "node:fs";
 import { after, before, test } from "node:test";
 import { type OneNode, startOneNode } from "../../one-node.js";
 import { pageText } from "../../pages.js";
@@ -33,12 +34,17 @@ test("an unknown header is refused with what may be meant, and nothing is writte
   assert.equal((await put({ "X-Murmur-Consistency": "ALL" })).status, 204);
 });
 
-test("each header of a request that the manual or the OpenAPI document names is known", async () => {
+test("each header of a request that the client sends, or that the manual or the OpenAPI document names, is known", async () => {
   const [, table = ""] = /\| header of a request \|(.*?)\n\n/s.exec(pageText("docs/reference/http.md")) ?? [];
   const ofManual = table.match(/(?<=^\| `)Murmur-[\w-]+/gm) ?? [];
   const openApi = await (await fetch(`${node.url}/openapi.json`)).text();
   const ofOpenApi = openApi.match(/(?<="name": ?")Murmur-[\w-]+/g) ?? [];
-  assert.ok(ofManual.length > 0 && ofOpenApi.length > 0);
-  for (const name of new Set([...ofManual, ...ofOpenApi]))
+  // The client reads the headers of responses in lower case, so these are the ones that it sends.
+  const client = new URL("../../../src/client/", import.meta.url);
+  const ofClient = readdirSync(client, { recursive: true, encoding: "utf8" })
+    .filter((file) => file.endsWith(".js"))
+    .flatMap((file) => readFileSync(new URL(file, client), "utf8").match(/(?<=")Murmur-[\w-]+(?=")/g) ?? []);
+  assert.ok([ofManual, ofOpenApi, ofClient].every((names) => names.length > 0));
+  for (const name of new Set([...ofManual, ...ofOpenApi, ...ofClient]))
     assert.doesNotMatch(await (await put({ [name]: "1" })).text(), /unknown header/, name);
 });

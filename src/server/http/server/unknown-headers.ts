@@ -28,6 +28,7 @@ const NAMES = [
   "Ttl-From",
   "Urgent",
   "Waited",
+  "Wanted-Keys",
 ];
 
 const KNOWN: ReadonlySet<string> = new Set(NAMES.map((name) => PREFIX + name.toLowerCase()));
