@@ -10,6 +10,7 @@ import type { Refused } from "../rpc/messages.js";
 /** Why a replica has not taken part, for people. */
 const REASONS: Readonly<Record<AgreementStatus, string>> = {
   ok: "has agreed",
+  same: "has the same value",
   behind: "has promised a later change",
   "not-member": "has a new disk or an old copy of it, and takes part again in about a minute",
   "other-writes": "does not know this bucket as agreed",

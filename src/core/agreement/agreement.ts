@@ -36,6 +36,7 @@ import { hasWaitingChange, type Lock, type Slot } from "../crdt/agreement/slot.j
 import { highestTimeUs, isEmptyContext, lastStampOf } from "../crdt/causal-context.js";
 import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
+import type { CachedValue } from "../replica/packed/collection-cache.js";
 import { bucketIn } from "../replica/storage-keys.js";
 import { versionsAboveUs } from "../ring/generations.js";
 import type { AgreedRequest, AgreementReply, AgreementResponse, ProposeReply } from "../rpc/agreement-messages.js";
@@ -45,6 +46,7 @@ import type { AgreedCells } from "./agreed-cells.js";
 import type { AgreedDeps, NodeAgreement } from "./agreed-deps.js";
 import { REFUSAL_DETAILS, unmetText } from "./agreed-rules.js";
 import { ForwardedProposal, type ProposalEnd, READING, withConnectedReplicas } from "./forwarded-proposal.js";
+import { knownValueOf, readOf, withKnownValue } from "./known-value.js";
 import { acceptorsOf, latestOf } from "./proposer.js";
 import { idFromVersion } from "./restamp.js";
 import { isWorthPassing } from "./transactions/lock-passing.js";
@@ -122,7 +124,8 @@ function readAgreed(
   plan: Plan | NoPlan,
   done: (outcome: ReadOutcome) => void,
 ): void {
-  if (plan.ok) new AgreedRead(deps, request, place, plan, done).begin();
+  const known = request.isInParts === true ? knownValueOf(deps, place.storageKey) : undefined;
+  if (plan.ok) new AgreedRead(deps, request, place, plan, done, known).begin();
   else done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
 }
 
@@ -137,26 +140,28 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
     private readonly place: RecordLocation,
     plan: Plan,
     done: (outcome: ReadOutcome) => void,
+    /** The read holds the value that it has named, because the cache may evict it meanwhile. */
+    private readonly known?: CachedValue,
   ) {
-    super(
-      deps,
-      request,
-      plan,
-      { kind: "prepare", records: [{ storageKey: place.storageKey, ballot: undefined }] },
-      done,
-    );
+    super(deps, request, plan, readOf(place.storageKey, known), done);
   }
 
   protected onReply(node: NodeId, reply: AgreementReply | Refused): void {
     if (this.calls.isFinished) return;
     const response = responseIn(reply);
-    if (response?.status === "ok") {
+    if (response?.status === "ok" || response?.status === "same") {
       this.responses.push(response);
+      if (this.known !== undefined) this.onCompared(this.known, response.status === "same");
       return;
     }
     this.calls.setState(node, "failed");
     this.reasons.set(node, reasonOf(response, reply));
     this.onUncounted(node, reply);
+  }
+
+  private onCompared({ json }: CachedValue, isSame: boolean): void {
+    this.deps.meter.count("murmur_conditional_reads_total", { outcome: isSame ? "same" : "changed" });
+    if (isSame) this.takeRoom(json.bytes.length, "arrived");
   }
 
   protected received(): number {
@@ -181,7 +186,9 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
   }
 
   protected respond(): void {
-    const { current, isDecided } = latestOf(this.responses, acceptorsOf(this.deps.ring, this.place.storageKey));
+    const { responses, known } = this;
+    const { current: latest, isDecided } = latestOf(responses, acceptorsOf(this.deps.ring, this.place.storageKey));
+    const current = latest && known ? withKnownValue(latest, responses, known) : latest;
     if (this.request.isRescue) return this.succeed(current, this.deps.hybridClock.nowMs());
     if (isDue(current, this.deps.hybridClock.nowMs())) return this.askProposer();
     if (isDecided) return this.respondWith(current);
@@ -255,7 +262,11 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
 
   /** A value that is due at `nowMs` is hidden. At the time 0 none is due. */
   private succeed(state: Agreed | undefined, nowMs: number): void {
-    this.done({ ok: true, view: agreed.view(state, nowMs), replicas: this.calls.report(), repaired: [] });
+    const { deps, request, place } = this;
+    const whole = agreed.view(state, nowMs);
+    const cached = state && request.isInParts === true && deps.collections.onAgreedValue(place.storageKey, state);
+    const view = cached ? { ...whole, indexed: cached.json } : whole;
+    this.done({ ok: true, view, replicas: this.calls.report(), repaired: [] });
   }
 }
 
@@ -393,11 +404,20 @@ class AgreedWrite {
   private onDecided(end: Exclude<ProposalEnd, { failure: Failure }>, calls: ReplicaCalls): void {
     const { status, state, version = NO_VERSION } = end;
     const present = state?.version ?? NO_VERSION;
+    if (status === "done") this.renewCachedValue();
     if (status === "done") return this.done({ ok: true, context: contextOf(version), replicas: calls.report() });
     const kind = status === "id-reused" || status === "fenced" ? status : "unmet";
     const detail = kind === "unmet" ? unmetText(this.wanted.condition, state) : REFUSAL_DETAILS[kind];
     const failure = failureBeforeSending(kind, this.request.level, detail);
     this.done({ ok: false, failure: { ...failure, context: contextOf(present), replicas: calls.report() } });
+  }
+
+  /** The next read of a cached collection then need not fetch what this node has just written. */
+  private renewCachedValue(): void {
+    const { collections } = this.deps;
+    const { storageKey } = this.place;
+    const { op } = this.request;
+    if (op.kind === "put" && collections.agreedValue(storageKey)) collections.onAgreedValue(storageKey, op);
   }
 
   private fail(kind: FailureKind, detail: string, mayHaveApplied = false): void {

@@ -13,6 +13,7 @@ import { EMPTY_CONTEXT, highestTimeUs, lastStampOf } from "../../core/crdt/causa
 import { bytesOfView, type Content, ceilingRemedy, type View } from "../../core/crdt/lattice.js";
 import type { Delete, Op, Put } from "../../core/crdt/operation.js";
 import { withRepeats } from "../../core/crdt/redis/redis-dependent-edits.js";
+import { contentBesideExpiry, editedJsonOf, lazyValueIn } from "../../core/crdt/redis/redis-json.js";
 import { contentOf, stringValue, unlessExpired, VALUE_JSON, type Value } from "../../core/crdt/redis/redis-value.js";
 import { LargeKeyWarnings } from "../../core/replica/packed/large-keys.js";
 import type { Edge } from "../edge/edge.js";
@@ -24,7 +25,6 @@ import { type CommandSender, senderOf } from "./arrivals.js";
 import type { CommandStep } from "./command.js";
 import { type DeferredReply, Draft } from "./draft.js";
 import { timeOfDraft } from "./draft-time.js";
-import { contentBesideExpiry, editedJsonOf, lazyValueIn } from "./json-entries.js";
 import type { Target } from "./keyspace.js";
 import { conflictErrors, FailureRefusal, type NodeRequests } from "./node-requests.js";
 import { asRefusal, Refusal, type Reply, sizeOf } from "./reply.js";
@@ -143,9 +143,10 @@ export class KeyChanges {
     return versionIn(view, this.draftOf(target, view));
   }
 
-  draftOf({ kind }: Target, { contents: [content], collection }: View): Draft {
+  draftOf({ kind }: Target, view: View): Draft {
+    const [content] = view.contents;
     const nowMs = timeOfDraft(this.edge.wallMs(), kind, content);
-    const value = collection && "toValue" in collection ? collection.toValue() : content && lazyValueIn(content);
+    const value = valueInView(view);
     if (content !== undefined && value === undefined) {
       throw new Refusal(`WRONGTYPE this key was written over HTTP, and is no valid ${content.contentType}`);
     }
@@ -253,6 +254,11 @@ export class KeyChanges {
 
 const DELETE: Delete = { kind: "delete" };
 const ABSENT = { kind: "absent" } as const;
+
+function valueInView({ contents: [content], collection, indexed }: View): Value | undefined {
+  if (collection !== undefined && "toValue" in collection) return collection.toValue();
+  return content && (indexed === undefined ? lazyValueIn(content) : indexed.toValue(content.expiresAtMs));
+}
 
 /** The value of a draft, with the `ttl` of its bucket if it is new and has no expiry of its own. */
 function valueToStore({ settings: { ttlMs } }: Target, { value, isNew, nowMs }: Draft): Value | undefined {

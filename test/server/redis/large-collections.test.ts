@@ -4,14 +4,15 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { rankingOf } from "../../../src/core/crdt/redis/redis-entries.js";
+import { editedJsonOf, IndexedJson, lazyValueIn } from "../../../src/core/crdt/redis/redis-json.js";
 import { countInRange, inRange, type Range } from "../../../src/core/crdt/redis/redis-range.js";
 import { byScore, type Scored } from "../../../src/core/crdt/redis/redis-ranking.js";
+import { scanHashOf } from "../../../src/core/crdt/redis/redis-scan.js";
 import { type Collection, jsonOf, VALUE_JSON, type Value, valueIn } from "../../../src/core/crdt/redis/redis-value.js";
 import { TimeSlices } from "../../../src/server/edge/queues/time-slices.js";
-import { editedJsonOf, lazyValueIn } from "../../../src/server/redis/json-entries.js";
 import { eventually } from "../../eventually.js";
 import { SEED } from "../../seed.js";
-import { nodeFor } from "./harness.js";
+import { lua, nodeFor, type RawClient } from "./harness.js";
 
 const ODD_NAMES = ["", "\xff", "\xc3\xa4", 'a"],["b', "\\", "\n\x01", "}"];
 const NAMES = [...Array.from({ length: 120 }, (_, index) => `member ${index}`), ...ODD_NAMES];
@@ -72,8 +73,44 @@ test("JSON that a client has written in another form is read as before, or refus
   ] as const) {
     const content = { contentType: VALUE_JSON, value: Buffer.from(usual.replace(from, to)) };
     const lazy = lazyValueIn(content);
-    assert.deepEqual(lazy && { ...lazy, entries: new Map(lazy.entries) }, valueIn(content), to);
+    assert.deepEqual(decodedWhole(lazy), valueIn(content), to);
   }
+});
+
+function decodedWhole(value: Value | undefined): Value | undefined {
+  return value && { ...value, entries: new Map(value.entries) };
+}
+
+test("an index that is made from that of an earlier value finds what a parser finds, also in broken JSON", () => {
+  const splice = fc.tuple(fc.nat(3000), fc.nat(30), fc.constantFrom("", '"', "],[", ',["new","1"]', "\\", "\xff"));
+  const change = fc.tuple(fc.array(editOf(ODD_NAMES), { maxLength: 3 }), fc.option(splice, { freq: 2 }));
+  const property = fc.property(fc.array(change, { maxLength: 8 }), (changes) => {
+    const value = collectionOf("hash", ODD_NAMES);
+    let earlier: IndexedJson | undefined;
+    for (const [edits, damage] of [[[], null] as const, ...changes]) {
+      for (const each of edits) edit(value, each);
+      const [at, removed, inserted] = damage ?? [0, 0, ""];
+      const json = Buffer.from(jsonOf(value).value).toString("latin1");
+      const bytes = Buffer.from(json.slice(0, at) + inserted + json.slice(at + removed), "latin1");
+      earlier = new IndexedJson(bytes, earlier, undefined);
+      const found = earlier.toValue(undefined);
+      const parsed = valueIn({ contentType: VALUE_JSON, value: bytes });
+      assert.deepEqual(decodedWhole(found), parsed);
+      for (const [name, text] of parsed?.entries ?? []) assert.equal(found?.entries.get(name), text);
+      if (damage === null) assert.ok(!(found?.entries instanceof Map));
+    }
+  });
+  fc.assert(property, { seed: SEED, numRuns: 60, includeErrorInReport: true });
+});
+
+test("values of one index share their ranking, and the edits of one do not reach the others", () => {
+  const json = new IndexedJson(jsonOf(collectionOf("zset", SCORES)).value, undefined, undefined);
+  const [edited, other] = [json.toValue(undefined), json.toValue(undefined)] as [Value, Value];
+  assert.equal(rankingOf(edited.entries), rankingOf(other.entries));
+  const lowest = rankingOf(other.entries).at(0);
+  edit(edited, [lowest[0], null]);
+  assert.notDeepEqual(rankingOf(edited.entries).at(0), lowest);
+  assert.deepEqual(rankingOf(other.entries).at(0), lowest);
 });
 
 test("ranks and ranges between edits are those of the fully sorted set", () => {
@@ -163,4 +200,92 @@ test("commands on one entry of a cached collection see each change, and its expi
 
   await client.expect(["PEXPIRE s 200", 1], ["PEXPIRE h 200", 1], ["PEXPIRE z 200", 1]);
   await eventually(read, (replies) => replies.every((reply) => !reply));
+});
+
+const SCANNED = Array.from({ length: 600 }, (_, index) => `member ${index}`).concat(ODD_NAMES);
+
+/** The pages of a whole scan. `between` runs after each. */
+async function pagesOf(client: RawClient, words: readonly string[], between = async (_page: string[]) => {}) {
+  const [command = "", key = "", ...options] = words;
+  const pages: string[][] = [];
+  for (let cursor = 0; pages.length === 0 || cursor !== 0; ) {
+    const [next, page] = (await client.ask([command, key, String(cursor), ...options])) as [string, string[]];
+    cursor = Number(next);
+    pages.push(page);
+    await between(page);
+  }
+  return pages;
+}
+
+for (const prefix of ["", "x:"]) {
+  const kind = prefix === "" ? "merged" : "exact";
+
+  test(`scans of ${kind} collections obey COUNT, and return each entry once`, async (context) => {
+    const client = await (await nodeFor(context)).open();
+    for (const [add, scan, added, shown] of [
+      ["HSET", "HSCAN", (name: string) => [name, "text"], (name: string) => [name, "text"]],
+      ["SADD", "SSCAN", (name: string) => [name], (name: string) => [name]],
+      ["ZADD", "ZSCAN", (name: string) => ["1.5", name], (name: string) => [name, "1.5"]],
+    ] as const) {
+      const key = prefix + add;
+      await client.ask([add, key, ...SCANNED.slice(0, 128).flatMap(added)]);
+      assert.equal((await pagesOf(client, [scan, key, "COUNT", "1"])).length, 1, "a small one has one page");
+
+      await client.ask([add, key, ...SCANNED.flatMap(added)]);
+      const pages = await pagesOf(client, [scan, key, "COUNT", "50"]);
+      assert.equal(pages.length, Math.ceil(SCANNED.length / 50));
+      assert.deepEqual(pages.flat().sort(), SCANNED.flatMap(shown).sort());
+      assert.deepEqual(
+        (await pagesOf(client, [scan, key, "MATCH", "* 77", "COUNT", "200"])).flat(),
+        shown("member 77"),
+      );
+      await client.expect([
+        [scan, key, "18446744073709551615"],
+        ["0", []],
+      ]);
+    }
+  });
+
+  test(`scans of ${kind} sets return each member that stays, while the set grows and shrinks`, async (context) => {
+    const client = await (await nodeFor(context)).open();
+    const key = `${prefix}set`;
+    await client.ask(["SADD", key, ...SCANNED]);
+    let added = 0;
+    const pages = await pagesOf(client, ["SSCAN", key, "COUNT", "40"], async (page) => {
+      await client.ask(["SREM", key, ...page]);
+      await client.ask(["SADD", key, ...Array.from({ length: 15 }, () => `new ${added++}`)]);
+    });
+    const found = new Set(pages.flat());
+    assert.deepEqual(
+      SCANNED.filter((name) => !found.has(name)),
+      [],
+    );
+  });
+
+  test(`random members of a large ${kind} set differ, and are its own`, async (context) => {
+    const client = await (await nodeFor(context)).open();
+    await client.ask(["SADD", `${prefix}set`, ...SCANNED]);
+    assert.deepEqual(((await client.ask(`SRANDMEMBER ${prefix}set 1000`)) as string[]).sort(), SCANNED.toSorted());
+  });
+}
+
+test("a scan in a script sees the script's own changes", async (context) => {
+  const client = await (await nodeFor(context)).open();
+  const script = `
+    redis.call('SREM', KEYS[1], 'member 1')
+    redis.call('SADD', KEYS[1], 'new')
+    local cursor, all = '0', {}
+    repeat
+      local page = redis.call('SSCAN', KEYS[1], cursor, 'COUNT', 100)
+      cursor = page[1]
+      for _, name in ipairs(page[2]) do all[#all + 1] = name end
+    until cursor == '0'
+    return all`;
+  await client.ask(["SADD", "x:set", ...SCANNED]);
+  const found = (await client.ask(lua(script, "1 x:set"))) as string[];
+  assert.deepEqual(found.sort(), SCANNED.map((name) => (name === "member 1" ? "new" : name)).sort());
+});
+
+test("the hash behind the cursors never changes, because nodes of two releases serve one scan", () => {
+  assert.deepEqual(["", "member 1", "\xff"].map(scanHashOf), [33500005, 204272643, 250477331]);
 });

@@ -7,11 +7,15 @@
  */
 
 import { asBuffer, MalformedBytes, type NativeBuffer, Reader, Writer } from "../../../util/bytes.js";
+import { memorySizeOf } from "../../../util/memory-size.js";
 import { lowerBound } from "../../../util/sorted.js";
 import { type Context, includes } from "../causal-context.js";
 import { isSameTable, type StampPacker, type StampTable, type StampUnpacker } from "../stamp-encoding.js";
 import { type Index, IndexBuilder, IndexReuse } from "./packed-index.js";
 import { compareRuns, Skimmer } from "./skimmer.js";
+
+/** Tells a cache that one of its states keeps so many more bytes in memory. */
+export type OnKept = (bytes: number) => void;
 
 export interface WithContext {
   readonly context: Context;
@@ -113,7 +117,7 @@ export class PackedState<State extends WithContext, Entry extends Named> {
   private earlier: PackedState<State, Entry> | undefined;
 
   /** Is told of all that this state decodes and keeps, also in the lists within it, so that a cache can count it. */
-  onKept: ((decoded: unknown) => void) | undefined;
+  onKept: OnKept | undefined;
 
   private readonly listsWithin = new Map<number, PackedState<State, Entry>>();
 
@@ -189,7 +193,7 @@ export class PackedState<State extends WithContext, Entry extends Named> {
     if (this.knownSample === undefined) {
       const entries = this.sampled.map(sampleAt);
       this.knownSample = this.packing.withEntries(this.head, entries);
-      this.onKept?.(entries);
+      this.onKept?.(memorySizeOf(entries));
     }
     return this.knownSample;
   }

@@ -30,7 +30,7 @@ import {
   textOfItems,
   type Undecoded,
 } from "./redis.js";
-import { EditedEntries, type StoredEntries } from "./redis-entries.js";
+import { EditedEntries, StoredEntries } from "./redis-entries.js";
 import { bytesWithin, isHidden, isWithin, type Lifetime, splitAt, surplusOf, withoutSurplus } from "./redis-lives.js";
 import {
   bytesOf,
@@ -174,7 +174,7 @@ function censusOf(packed: Packed, hidden: readonly Lifetime[]): Census | undefin
 }
 
 /** The entries of one type that a packed state shows. */
-class PackedEntries implements StoredEntries {
+class PackedEntries extends StoredEntries {
   readonly count: number;
   /** How many entries that are shown come before those of this type. */
   private readonly first: number;
@@ -182,9 +182,10 @@ class PackedEntries implements StoredEntries {
 
   constructor(
     private readonly packed: Packed,
-    private readonly type: ValueType,
-    private readonly census: Census | undefined,
+    readonly type: ValueType,
+    readonly census: Census | undefined,
   ) {
+    super(packed.onKept);
     this.letter = LETTERS[type];
     this.first = this.shownBefore(packed.placeOf(this.letter));
     this.count = this.shownBefore(packed.placeOf(String.fromCharCode(this.letter.charCodeAt(0) + 1))) - this.first;
@@ -268,7 +269,18 @@ function sampleAt({ sample }: Packed, nowMs: number): Sampled {
 
 /** All entries of a value. Those of a string are in the sample. */
 function entriesOf(packed: Packed, { type, entries }: Value, hidden: readonly Lifetime[]): ValueEntries {
-  return type === "string" ? entries : new EditedEntries(new PackedEntries(packed, type, censusOf(packed, hidden)));
+  return type === "string" ? entries : new EditedEntries(storedEntriesOf(packed, type, censusOf(packed, hidden)));
+}
+
+/** The entries that each cached state has shown last. */
+const SHOWN = new WeakMap<Packed, PackedEntries>();
+
+function storedEntriesOf(packed: Packed, type: ValueType, census: Census | undefined): PackedEntries {
+  const known = SHOWN.get(packed);
+  if (known?.type === type && known.census === census) return known;
+  const entries = new PackedEntries(packed, type, census);
+  if (packed.onKept !== undefined) SHOWN.set(packed, entries);
+  return entries;
 }
 
 /** The entries of a packed state that edits have not touched. */

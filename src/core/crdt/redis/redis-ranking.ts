@@ -13,30 +13,45 @@ export function byScore(a: Scored, b: Scored): number {
   return a[1] === b[1] ? (a[0] < b[0] ? -1 : 1) : a[1] - b[1];
 }
 
+/** What a ranking keeps for a member, once it has read its name, if that is short. */
+const MEMBER_BYTES = 80;
+
 export class Ranking {
-  /** The numbers of the members, partly sorted. */
-  private readonly order: number[];
-  /** Whether each place of `order` is final: all members before it are lower, and all behind it are higher. */
-  private readonly isSettled: boolean[];
-  /** The names that were needed so far, by the numbers of their members. */
-  private readonly names: (string | undefined)[];
   private random = 1;
 
-  /** Takes over `scores`, whose indexes are the numbers of the members. `readName` is called at most once for each. */
-  constructor(
+  private constructor(
+    /** The scores by the numbers of their members. */
     private readonly scores: number[],
     private readonly readName: (member: number) => string,
-  ) {
-    this.order = scores.map((_, member) => member);
-    this.isSettled = new Array(scores.length).fill(false);
-    this.names = new Array(scores.length).fill(undefined);
+    /** The numbers of the members, partly sorted. */
+    private readonly order: number[],
+    /** Whether each place of `order` is final: all members before it are lower, and all behind it are higher. */
+    private readonly isSettled: boolean[],
+    /** The names that were needed so far, by the numbers of their members. */
+    private readonly names: (string | undefined)[],
+  ) {}
+
+  /** Takes over `scores`, whose indexes are the numbers of the members. `readName` is called at most once for each. */
+  static ofScores(scores: number[], readName: (member: number) => string): Ranking {
+    const { length } = scores;
+    const order = scores.map((_, member) => member);
+    return new Ranking(scores, readName, order, new Array(length).fill(false), new Array(length).fill(undefined));
   }
 
   static of(entries: readonly Scored[]): Ranking {
-    return new Ranking(
+    return Ranking.ofScores(
       entries.map(([, score]) => score),
       (member) => (entries[member] as Scored)[0],
     );
+  }
+
+  copy(): Ranking {
+    const { scores, readName, order, isSettled, names } = this;
+    return new Ranking(scores.slice(), readName, order.slice(), isSettled.slice(), names.slice());
+  }
+
+  get memoryBytes(): number {
+    return MEMBER_BYTES * this.size;
   }
 
   get size(): number {

@@ -6,13 +6,20 @@
  *   place of equal bytes or an equal digest, so it cannot become stale.
  * - The *durable* state was read from this node's disk or committed to it, and stands in for the disk. Only reads of
  *   parts use it. Writes, repair and feeds read the disk, so that memory hides no damage from them.
+ *
+ * A Redis collection in an agreed bucket has two other parts instead, for the same purposes (agreement/known-value.ts):
+ *
+ * - The *value* is the last one that this node has met as a coordinator.
+ * - The *head* is the decided state on this node's disk without its value, and with the digest of that value.
  */
 
 import { asBuffer, bytesToMapKey, equalBytes } from "../../../util/bytes.js";
 import { DIGEST_BYTES } from "../../../util/hash.js";
-import { memorySizeOf } from "../../../util/memory-size.js";
 import { KIB, MIB, MINUTE_MS } from "../../config/limit.js";
+import type { Content } from "../../crdt/lattice.js";
+import type { OnKept } from "../../crdt/packed/packed-state.js";
 import { StateInBytes } from "../../crdt/packed/partial-decoding.js";
+import { IndexedJson, isCollectionJson } from "../../crdt/redis/redis-json.js";
 import type { AnyLattice } from "../../crdt/registry.js";
 import type { Clock } from "../../ports.js";
 import type { TreeWatcher } from "../merkle/tree.js";
@@ -27,7 +34,7 @@ export interface CacheBounds {
 const BOUNDS: CacheBounds = { collectionBytesMin: 4 * KIB, bytesMax: 96 * MIB };
 /**
  * A state counts as this multiple of its bytes, because the index of short elements is up to twice as large as they are.
- * What it keeps decoded (packed-state.ts) counts on top of that.
+ * What it keeps decoded (packed-state.ts) and its orders (redis-entries.ts) count on top of that.
  */
 const MEMORY_FACTOR = 3;
 /** After this time a read goes to the disk again, so that damage to a busy key need not wait for the scrubber. */
@@ -39,7 +46,7 @@ class CachedState {
   memoryBytes: number;
   private knownDigest: Uint8Array | undefined;
 
-  constructor(lattice: AnyLattice, bytes: Uint8Array, onKept: (decoded: unknown) => void) {
+  constructor(lattice: AnyLattice, bytes: Uint8Array, onKept: OnKept) {
     // A view would keep its whole frame in memory.
     this.value = StateInBytes.forCache(lattice, asBuffer(new Uint8Array(bytes)), onKept);
     this.memoryBytes = MEMORY_FACTOR * bytes.length;
@@ -56,10 +63,31 @@ class CachedState {
   }
 }
 
+/** The value of an agreed cell. */
+export interface CachedValue {
+  readonly json: IndexedJson;
+  readonly digest: Uint8Array;
+  /** The estimate of its memory, which grows as it is ordered. */
+  memoryBytes: number;
+}
+
+/** The decided state of an agreed cell. */
+export interface CachedHead {
+  /** The encoded state, with an empty value. */
+  readonly state: Uint8Array;
+  readonly valueDigest: Uint8Array;
+}
+
+/** About what a head takes beside its state. */
+const HEAD_BYTES = 512;
+
 interface CachedRecord {
   readonly lattice: AnyLattice;
-  readonly recent: CachedState;
+  readonly recent?: CachedState | undefined;
   readonly durable?: CachedState | undefined;
+  readonly value?: CachedValue | undefined;
+  readonly head?: CachedHead | undefined;
+  /** When the disk has last shown the durable state or the head. */
   readonly verifiedMs: number;
 }
 
@@ -100,7 +128,48 @@ export class CollectionCache implements TreeWatcher {
   /** The state that this node's disk has. */
   durable(storageKey: Uint8Array): CachedState | undefined {
     const cached = this.use(storageKey);
-    return cached && this.clock.nowMs() - cached.verifiedMs < VERIFY_AFTER_MS ? cached.durable : undefined;
+    return cached && this.isVerified(cached) ? cached.durable : undefined;
+  }
+
+  /** The value that the acceptors of an agreed cell probably have. */
+  agreedValue(storageKey: Uint8Array): CachedValue | undefined {
+    return this.use(storageKey)?.value;
+  }
+
+  /** Caches the value of an agreed cell if it is a large collection, and returns the one that its later users will get. */
+  onAgreedValue(storageKey: Uint8Array, content: Content): CachedValue | undefined {
+    const cached = this.use(storageKey);
+    if (cached?.value !== undefined && equalBytes(cached.value.json.bytes, content.value) && isCollectionJson(content))
+      return cached.value;
+    if (!this.hasCacheableSize(content.value) || !isCollectionJson(content)) return void this.forget(storageKey);
+
+    const name = bytesToMapKey(storageKey);
+    // A view would keep its whole frame in memory.
+    const bytes = new Uint8Array(content.value);
+    const value: CachedValue = {
+      json: new IndexedJson(bytes, cached?.value?.json, (keptBytes) => this.onGrown(name, value, keptBytes)),
+      digest: valueDigestOf(storageKey, bytes),
+      memoryBytes: MEMORY_FACTOR * bytes.length,
+    };
+    this.put(storageKey, { lattice: this.latticeOf(bucketIn(storageKey)), verifiedMs: 0, ...cached, value });
+    return value;
+  }
+
+  /** The head of an agreed cell that this node's disk has, with no later state accepted. */
+  head(storageKey: Uint8Array): CachedHead | undefined {
+    const cached = this.use(storageKey);
+    return cached && this.isVerified(cached) ? cached.head : undefined;
+  }
+
+  /** Notes a head that the disk has just shown. */
+  onHeadRead(storageKey: Uint8Array, head: CachedHead): void {
+    const lattice = this.latticeOf(bucketIn(storageKey));
+    this.put(storageKey, { lattice, value: this.agreedValue(storageKey), head, verifiedMs: this.clock.nowMs() });
+  }
+
+  forgetHead(storageKey: Uint8Array): void {
+    const cached = this.use(storageKey);
+    if (cached?.head !== undefined) this.put(storageKey, { ...cached, head: undefined });
   }
 
   /** Notes what the disk has just returned for a record. Undefined means that the record is absent or damaged. */
@@ -117,7 +186,7 @@ export class CollectionCache implements TreeWatcher {
     if (cached === undefined) return;
     const durable = stateWith(cached, after.subarray(DIGEST_BYTES));
     durable?.takeDigestOf(after);
-    this.put(storageKey, { ...cached, durable, verifiedMs: this.clock.nowMs() });
+    this.put(storageKey, { ...cached, durable, head: undefined, verifiedMs: this.clock.nowMs() });
   }
 
   /** Empties the cache, because records were lost or replaced in ways that `onChange` does not report. */
@@ -137,22 +206,29 @@ export class CollectionCache implements TreeWatcher {
     );
   }
 
+  private isVerified({ verifiedMs }: CachedRecord): boolean {
+    return this.clock.nowMs() - verifiedMs < VERIFY_AFTER_MS;
+  }
+
+  private hasCacheableSize({ length }: Uint8Array): boolean {
+    return length >= this.bounds.collectionBytesMin && MEMORY_FACTOR * length <= this.bounds.bytesMax;
+  }
+
   private isCacheable({ collectionBytes }: AnyLattice, bytes: Uint8Array): boolean {
-    const { collectionBytesMin, bytesMax } = this.bounds;
-    if (bytes.length < collectionBytesMin || MEMORY_FACTOR * bytes.length > bytesMax) return false;
-    return collectionBytes !== undefined && collectionBytes(bytes) >= collectionBytesMin;
+    if (collectionBytes === undefined || !this.hasCacheableSize(bytes)) return false;
+    return collectionBytes(bytes) >= this.bounds.collectionBytesMin;
   }
 
   private newState(name: string, lattice: AnyLattice, bytes: Uint8Array): CachedState {
-    const state = new CachedState(lattice, bytes, (decoded) => this.onGrown(name, state, memorySizeOf(decoded)));
-    state.value.resembling(this.records.get(name)?.recent.value);
+    const state = new CachedState(lattice, bytes, (keptBytes) => this.onGrown(name, state, keptBytes));
+    state.value.resembling(this.records.get(name)?.recent?.value);
     return state;
   }
 
   /** A state is decoded by those who use it, possibly after it has left the cache. */
-  private onGrown(name: string, state: CachedState, bytes: number): void {
+  private onGrown(name: string, state: CachedState | CachedValue, bytes: number): void {
     const cached = this.records.get(name);
-    if (cached === undefined || (cached.recent !== state && cached.durable !== state)) return;
+    if (cached === undefined || ![cached.recent, cached.durable, cached.value].includes(state)) return;
     state.memoryBytes += bytes;
     this.usedBytes += bytes;
     // A record that cannot stay must not push out all others first.
@@ -207,6 +283,12 @@ function stateWith(cached: CachedRecord | undefined, bytes: Uint8Array): CachedS
   return same ?? states.find((state) => state && equalBytes(state.value.bytes, bytes));
 }
 
-function memoryOf({ recent, durable = recent }: CachedRecord): number {
-  return recent.memoryBytes + (durable === recent ? 0 : durable.memoryBytes);
+function memoryOf({ recent, durable, value, head }: CachedRecord): number {
+  const ofStates = (recent?.memoryBytes ?? 0) + (durable === undefined || durable === recent ? 0 : durable.memoryBytes);
+  return ofStates + (value?.memoryBytes ?? 0) + (head === undefined ? 0 : HEAD_BYTES + head.state.length);
+}
+
+/** The digest by which a coordinator and an acceptor compare the value of an agreed cell. */
+export function valueDigestOf(storageKey: Uint8Array, value: Uint8Array): Uint8Array {
+  return recordDigest(storageKey, value).slice();
 }

@@ -1,7 +1,8 @@
 /**
  * What the commands on hashes, sets and sorted sets have in common.
  */
-import type { Collection } from "../../../core/crdt/redis/redis-value.js";
+import { EditedEntries, type EntryList, listOf } from "../../../core/crdt/redis/redis-entries.js";
+import type { Collection, ReadonlyEntries } from "../../../core/crdt/redis/redis-value.js";
 import { Glob } from "../../../util/glob.js";
 import { integer, options, type Pairs, SYNTAX } from "../arguments.js";
 import { type Args, EDITS, type KeyCommand, onKey, type Plan, READS, reading, type StepWork } from "../command.js";
@@ -38,18 +39,31 @@ function inSlices({ steps }: Plan): Plan {
 /** A match with a pattern of up to so many bytes takes one step for each character. */
 const SHORT_PATTERN_BYTES = 31;
 
-/** Declares HSCAN, SSCAN or ZSCAN. A key is read whole, so one page has all its entries, as in Redis for small keys. */
+/** Redis returns a collection within these bounds in one page, and some applications never ask for a second. */
+const ONE_PAGE = { entriesMax: 128, bytesMax: 64 } as const;
+
+/** A collection that was decoded whole comes in one page too, because each further page would decode it again. */
+function scanPage(entries: ReadonlyEntries, cursor: number, count: number): { entries: Pairs; next: number } {
+  const isShort = (entry: Pairs[0]) => entry.every(({ length }) => length <= ONE_PAGE.bytesMax);
+  const isSmall = entries.size <= ONE_PAGE.entriesMax && [...entries].every(isShort);
+  return entries instanceof EditedEntries && !isSmall
+    ? entries.scan(cursor, count)
+    : { entries: [...entries], next: 0 };
+}
+
+/** Declares HSCAN, SSCAN or ZSCAN. */
 export function scanOf(type: Collection, wordsOf: (entry: Pairs[0]) => readonly string[]): KeyCommand {
   return {
     arity: -3,
-    plan([key, cursor, ...rest]) {
-      cursorOf(cursor);
-      const { MATCH: [pattern] = ["*"], COUNT: count } = options(rest, { MATCH: 1, COUNT: 1 });
-      countOf(count);
+    plan([key, given, ...rest]) {
+      const cursor = cursorOf(given);
+      const { MATCH: [pattern] = ["*"], COUNT } = options(rest, { MATCH: 1, COUNT: 1 });
+      const count = countOf(COUNT);
       checkPatterns([pattern]);
       const work: StepWork = (draft) => {
         const glob = new Glob(pattern);
-        return ["0", [...draft.entries(type)].filter(([name]) => glob.matches(name)).flatMap(wordsOf)];
+        const { entries, next } = scanPage(draft.entries(type), cursor, count);
+        return [String(next), entries.filter(([name]) => glob.matches(name)).flatMap(wordsOf)];
       };
       const plan = { steps: [{ key, use: READS, work }] };
       return pattern.length > SHORT_PATTERN_BYTES ? inSlices(plan) : plan;
@@ -57,25 +71,26 @@ export function scanOf(type: Collection, wordsOf: (entry: Pairs[0]) => readonly 
   };
 }
 
-/** At most `count` different items, at random. */
-export function sample<Item>(all: Iterable<Item>, count: number): Item[] {
-  const items = [...all];
-  const taken = Math.min(count, items.length);
-  for (let index = 0; index < taken; index++) {
-    const other = index + Math.floor(Math.random() * (items.length - index));
-    [items[index], items[other]] = [items[other] as Item, items[index] as Item];
-  }
-  return items.slice(0, taken);
+/** At most `count` different entries, at random. It shuffles their positions, and keeps only those that have moved. */
+export function sample(all: ReadonlyEntries, count: number): Pairs {
+  const entries = listOf(all);
+  const moved = new Map<number, number>();
+  return Array.from({ length: Math.min(count, entries.length) }, (_, place) => {
+    const other = place + Math.floor(Math.random() * (entries.length - place));
+    const position = moved.get(other) ?? other;
+    moved.set(other, moved.get(place) ?? place);
+    return entries.at(position) as Pairs[0];
+  });
 }
 
 /** The largest reply with repeated entries, which the size of the key does not bound. */
 const REPEATED_BYTES_MAX = 16 * 1024 * 1024;
 const FEW_REPEATS = 100;
 
-function sampleWithRepeats(entries: Pairs, count: number): Pairs {
+function sampleWithRepeats(entries: EntryList, count: number): Pairs {
   const drawn: Pairs = [];
   for (let bytes = 0; drawn.length < count && entries.length > 0; ) {
-    const entry = entries[Math.floor(Math.random() * entries.length)] as Pairs[0];
+    const entry = entries.at(Math.floor(Math.random() * entries.length)) as Pairs[0];
     bytes += entry[0].length + entry[1].length + 64;
     if (bytes > REPEATED_BYTES_MAX)
       throw unsupported(`repeated entries have at most ${REPEATED_BYTES_MAX} bytes: ask for fewer`);
@@ -90,14 +105,14 @@ function sampleWithRepeats(entries: Pairs, count: number): Pairs {
  */
 export function randomOf(type: Collection, option?: { name: string; reply: (entries: Pairs) => Reply }): KeyCommand {
   const { arity, plan } = onKey(-2, READS, (args: Args) => {
-    if (args.length === 0) return (draft) => sample(draft.entries(type).keys(), 1)[0] ?? null;
+    if (args.length === 0) return (draft) => sample(draft.entries(type), 1)[0]?.[0] ?? null;
     const count = integer(args[0]);
     const hasOption = args.length === 2 && args[1].toUpperCase() === option?.name;
     if (args.length > 1 && !hasOption) throw SYNTAX;
     if (count < -Number.MAX_SAFE_INTEGER) throw new Refusal("ERR value is out of range");
     return (draft) => {
       const entries = draft.entries(type);
-      const drawn = count < 0 ? sampleWithRepeats([...entries], -count) : sample(entries, count);
+      const drawn = count < 0 ? sampleWithRepeats(listOf(entries), -count) : sample(entries, count);
       return hasOption && option ? option.reply(drawn) : drawn.map(([name]) => name);
     };
   });

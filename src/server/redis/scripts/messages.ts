@@ -3,8 +3,8 @@
  * nothing. So a script that is stopped has changed nothing, and a request can be sent again to a new thread.
  */
 import type { Content } from "../../../core/crdt/lattice.js";
+import { contentBesideExpiry, lazyValueIn } from "../../../core/crdt/redis/redis-json.js";
 import type { Value } from "../../../core/crdt/redis/redis-value.js";
-import { contentBesideExpiry, lazyValueIn } from "../json-entries.js";
 import type { Invocation } from "./interpreter.js";
 
 /** A string as it is, a collection as JSON, or undefined for a key without a value. */

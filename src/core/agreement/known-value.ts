@@ -1,0 +1,29 @@
+/**
+ * Reads of a large Redis collection that the coordinator has in its cache. Such a read asks a majority as any other,
+ * but sends the digest of the cached value, and an acceptor with that value leaves it out of its response. All else,
+ * such as the version, the expiry and the lock, comes from the acceptors. So the cache cannot make a read stale.
+ */
+
+import { withFields } from "../../util/with-fields.js";
+import { type Agreed, headOf } from "../crdt/agreement/agreed.js";
+import { compareStamps } from "../crdt/stamp.js";
+import type { CachedValue } from "../replica/packed/collection-cache.js";
+import type { AgreementResponse, Prepare } from "../rpc/agreement-messages.js";
+import type { AgreedDeps } from "./agreed-deps.js";
+
+/** The cached value that a read may name. The previous release does not know the field for it. */
+export function knownValueOf({ collections, agreement }: AgreedDeps, storageKey: Uint8Array): CachedValue | undefined {
+  const cached = collections.agreedValue(storageKey);
+  return cached !== undefined && agreement.clusterVersion.isCurrent ? cached : undefined;
+}
+
+/** The question of a read, which promises nothing. */
+export function readOf(storageKey: Uint8Array, known: CachedValue | undefined): Prepare {
+  return { kind: "prepare", records: [{ storageKey, ballot: undefined }], known: known?.digest };
+}
+
+/** The state that `latestOf` has taken from these responses, with the value that its acceptor may have left out. */
+export function withKnownValue(latest: Agreed, responses: readonly AgreementResponse[], known: CachedValue): Agreed {
+  const source = responses.find(({ state }) => state && compareStamps(headOf(state).stamp, latest.stamp) === 0);
+  return source?.status === "same" ? withFields(latest, { value: known.json.bytes }) : latest;
+}
