@@ -8,6 +8,7 @@ import { pick } from "../../src/util/seeded-random.js";
 import { counters } from "./counters.js";
 import { hotKey } from "./hot-key.js";
 import type { Load, LoadParts } from "./load.js";
+import { meters } from "./meters.js";
 import { queues, series } from "./rows.js";
 import { sessions } from "./sessions.js";
 import { transfers } from "./transfers.js";
@@ -23,6 +24,7 @@ export const BUCKETS: Readonly<Record<string, BucketSettings>> = {
   series: { type: "row", ttl },
   counters: { type: "counter" },
   "exact-counters": { type: "counter" },
+  meters: { type: "counter" },
   accounts: { writes: "agreed" },
   "hot-key": { writes: "agreed" },
   receipts: { writes: "agreed", ttl },
@@ -67,11 +69,12 @@ export class Mix {
   constructor(private readonly parts: LoadParts) {
     this.users = new Users(parts);
     const loads: [name: string, percent: number, load: Load][] = [
-      ["sessions", 35, sessions(parts)],
+      ["sessions", 30, sessions(parts)],
       ["series", 21, series(parts)],
       ["queues", 15, queues(parts)],
       ["users", 10, this.users],
       ["counters", 10, counters(parts, "counters", {})],
+      ["meters", 5, meters(parts)],
       ["hot-key", 5, hotKey(parts)],
       ["exact-counters", 2, counters(parts, "exact-counters", { idempotencyKey: true })],
       ["transfers", 2, transfers(parts)],

@@ -35,8 +35,12 @@ export function opSchema({ elementBytesMax }: Limits): Json {
     minProperties: 1,
     additionalProperties: false,
     description:
-      "A counter takes add. A set takes add, remove or both. A map takes all but add: its fields are changed at once, and each may be in one of these only.",
+      "A counter takes add. A set takes add, remove or both. A map takes all but add: its fields are changed at once, and each may be in one of these only. touch stands alone.",
     properties: {
+      touch: {
+        type: "boolean",
+        description: "true: only extend the life of the key, if it exists. Also for buckets with writes: agreed.",
+      },
       add: { description: "A counter: the integer to add. A set: a list of texts." },
       remove: { ...texts, description: "Elements of a set, or names of a map's fields." },
       set: { type: "object", additionalProperties: {}, description: "A map's registers by name, each any JSON." },
@@ -78,9 +82,9 @@ function writeFields(limits: Limits): Json {
     },
     ttl: { type: "string", description: "As the query parameter of a key: a duration, or none for no expiry." },
     expiresAt: {
-      type: "integer",
-      format: "int64",
-      description: "Instead of ttl: when the value expires by the clocks of the nodes, in milliseconds since 1970.",
+      type: "string",
+      description:
+        "Instead of ttl: a time by the clocks of the nodes, such as 2030-01-01T00:00:00Z, or milliseconds since 1970.",
     },
     stamp: { type: "integer", minimum: 1, description: "As the query parameter of a key." },
     above: { type: "integer", format: "int64", minimum: 1, description: "As the query parameter of a key." },

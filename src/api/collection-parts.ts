@@ -52,5 +52,7 @@ export function viewOfPart({ collection, context }: View, part: CollectionPart):
       part.kind === "size" ? (entries?.size() ?? 0) : part.elements.map((each) => entries?.get(each) !== undefined);
     json = JSON.stringify({ found: entries !== undefined, value });
   }
-  return { contents: [{ contentType: "application/json", value: utf8(json) }], context };
+  const content = { contentType: "application/json", value: utf8(json) };
+  const expiresAtMs = entries?.expiresAtMs;
+  return { contents: [expiresAtMs === undefined ? content : { ...content, expiresAtMs }], context };
 }

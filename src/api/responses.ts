@@ -65,7 +65,9 @@ export const SIBLINGS = report("Siblings", {
 export const CHANGED = report("Changed", {
   value: z
     .unknown()
-    .describe("A counter's sum (an integer), a set's elements (a list of texts), or a map's fields (an object)."),
+    .describe(
+      "A counter's sum (an integer), a set's elements (a list of texts), or a map's fields (an object). After a touch, whether the key exists.",
+    ),
   context: z.string(),
 });
 

@@ -253,6 +253,7 @@ export type {
   SchemaOptions,
   SingleCellPage,
   SingleResult,
+  TouchOptions,
   UpdateOptions,
   WriteResult,
 } from "./types/options.js";

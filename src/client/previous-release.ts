@@ -16,5 +16,15 @@ export function takesStamps({ clusterVersion = 11 }: { readonly clusterVersion?:
   return clusterVersion >= 12;
 }
 
+const UNKNOWN_EXPIRY =
+  /^unknown parameter "(ttl|expiresAt)": a post takes|ttl: an op has none|unknown field "(expiresAt|touch)"/;
+
+/** Its nodes refuse the expiry of a change, and a touch, in words that do not tell why. */
+export function withUpgradeAdvice(detail: string, call: string): string {
+  const isOld = UNKNOWN_EXPIRY.test(detail) || (call === "touch" && detail.includes("POST changes counters"));
+  if (!isOld) return detail;
+  return `this node runs ${PREVIOUS_RELEASE}, which has no touch, and in which only registers and siblings expire: upgrade all nodes first`;
+}
+
 /** Its nodes refuse `expiresAt` in a batch. So beside one of them, imports and rewinds send the time that is left. */
 export const takesInstants: typeof takesStamps = takesStamps;

@@ -31,7 +31,13 @@ const puts = fc
 const sorts = fc.option(names, { nil: undefined });
 const contents = fc.oneof(
   puts,
-  fc.constantFrom('{"add":5}', '{"set":{"a":1.10,"op":{}}}').map((op) => ({ op })),
+  fc.record(
+    {
+      op: fc.constantFrom('{"add":5}', '{"set":{"a":1.10,"op":{}}}'),
+      expiresAt: fc.constantFrom(undefined, "2027-01-01T00:00:00.000Z"),
+    },
+    { noNullPrototype: true },
+  ),
 );
 const writes: fc.Arbitrary<Write> = fc
   .tuple(names, sorts, contents)

@@ -9,6 +9,7 @@ import { differencesOf, differencesText } from "../../src/cli/rewind/differences
 import { LiveBucket } from "../../src/cli/rewind/live-bucket.js";
 import { FakeNode, reply } from "./harness.js";
 
+const count = (add: number, expiresAt?: string): Content[] => [{ op: JSON.stringify({ add }), expiresAt }];
 const put = (value: string | Buffer, contentType = "text/plain", expiresAt?: string): Content => ({
   value: Buffer.from(value),
   contentType,
@@ -72,10 +73,18 @@ test("only the exact result of a correction's first writes is half corrected", (
 
 test("a count that one increment cannot correct gets several", () => {
   const most = Number.MAX_SAFE_INTEGER;
-  assert.deepEqual(correctionsOf("counter", op({ add: -5 }), op({ add: most })), [
-    ...op({ add: most }),
-    ...op({ add: 5 }),
-  ]);
+  assert.deepEqual(correctionsOf("counter", count(-5), count(most)), [...count(most), ...count(5)]);
+});
+
+test("a counter gets its past expiry, by a delete if it has another one now", () => {
+  const [soon, later] = [1, 2].map((hours) => new Date(Date.now() + hours * 3_600_000).toISOString());
+  assert.deepEqual(correctionsOf("counter", count(7, soon), count(5, soon)), count(-2, soon));
+  for (const present of [count(5, later), count(5)]) {
+    assert.deepEqual(correctionsOf("counter", present, count(5, soon)), ["delete", ...count(5, soon)]);
+    assert.ok(isHalfCorrected("counter", [], present, count(5, soon)));
+  }
+  assert.deepEqual(correctionsOf("counter", [], count(5, "2020-01-01T00:00:00Z")), []);
+  assert.equal(differencesText(differencesOf(count(5), count(5, soon))), `(expiry): (none) -> ${soon}`);
 });
 
 test("a correction that has timed out is sent again only while the record is still damaged", async (context) => {

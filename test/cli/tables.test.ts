@@ -90,7 +90,6 @@ test("options that cannot be followed are refused before any write", async () =>
     [load("goods", csv, "--skip", "nte"), /--skip: stdin has no column "nte"; did you mean note/],
     [load("goods", csv, "--skip", "note", "--value", "note"), /--skip: with --value/],
     [load("goods", csv, "--ttl", "30"), /--ttl: expected a duration/],
-    [load("visits", csv, "--ttl", "1h"), /--ttl: the bucket is of type counter/],
     [load("goods", '{"id":"Z"}', "--nest"), /--nest is for CSV/],
     [run(["export", "goods", "--columns", "id,"]), /--columns: expected names/],
     [run(["export", "goods", "--columns", "id", "--format", "ndjson"]), /--columns writes CSV/],

@@ -47,6 +47,7 @@ const BUCKET_CALLS: Record<Exclude<keyof Bucket, "name">, Valid> = {
   removeFrom: ["tags", "k", "y", {}],
   editSet: ["tags", "k", { add: ["x"] }, {}],
   editMap: ["profiles", "k", { set: { x: 1 } }, {}],
+  touch: ["profiles", "k", {}],
   get: ["users", "k", {}],
   getMany: ["users", ["k"], {}],
   exists: ["users", "k", {}],

@@ -35,13 +35,15 @@ export interface Put {
 /** The body of a POST to the key, as JSON. */
 export interface OpBody {
   readonly op: string;
+  readonly expiresAt?: string | undefined;
 }
 
 /** A value as it is exported. `type` is that of the bucket or its cells, and `op` is the edit that makes an equal map. */
 export function exportedContent(type: string, put: Put, op: string | undefined): Put | OpBody {
   // A counter or set is exported as a change of an empty one: `{"value":5}` becomes `{"add":5}`.
-  if (type === "counter" || type === "set") return { op: put.value.toString().replace('{"value":', '{"add":') };
-  return op === undefined ? put : { op };
+  const isAdded = type === "counter" || type === "set";
+  const change = isAdded ? put.value.toString().replace('{"value":', '{"add":') : op;
+  return change === undefined ? put : { op: change, expiresAt: put.expiresAt };
 }
 
 /** A record cannot be stored. The message says why. */
@@ -60,7 +62,7 @@ type Fields = { readonly [Name in Column]?: string | undefined };
 function fieldsOf(bucket: string, write: Write): Fields {
   const { key64, sort, content } = write;
   const key = key64 === undefined ? write.key : undefined;
-  if ("op" in content) return { bucket, key, key64, sort, op: content.op };
+  if ("op" in content) return { bucket, key, key64, sort, expiresAt: content.expiresAt, op: content.op };
   const { contentType, expiresAt } = content;
   const { value, value64 } = valueFieldsOf(content);
   return { bucket, key, key64, sort, contentType, expiresAt, value, value64 };
@@ -121,7 +123,8 @@ export function writesOfLine(object: Record<string, unknown>, line: string): rea
   if (typeof found === "boolean" && (typeof context === "string" || typeof status === "number")) {
     return valuesOfRead(object).map((content) => ({ ...address, content }));
   }
-  if (typeof op === "object" && op !== null) return [{ ...address, content: { op: jsonAt(line, ["op"]) } }];
+  if (typeof op === "object" && op !== null)
+    return [{ ...address, content: { op: jsonAt(line, ["op"]), expiresAt: checkedExpiry(expiresAt ?? undefined) } }];
   if (typeof contentType !== "string" || (value === undefined && typeof value64 !== "string")) return undefined;
   const isText = typeof value === "string" && !isJson(contentType);
   const text = isText || value === undefined ? (value as string | undefined) : jsonAt(line, ["value"]);
@@ -148,15 +151,19 @@ function valuesOfRead(read: Record<string, unknown>): readonly Put[] {
   });
 }
 
+function checkedExpiry(expiresAt: unknown): string | undefined {
+  if (expiresAt === undefined || (typeof expiresAt === "string" && !Number.isNaN(Date.parse(expiresAt))))
+    return expiresAt;
+  throw new InvalidRecord(
+    `expiresAt: expected a time such as 2027-01-01T00:00:00Z, found ${JSON.stringify(expiresAt)}`,
+  );
+}
+
 /**
  * The write of a line. Where the line has the value twice, the exact bytes count, unless somebody has edited `value`.
  */
-function putOf(contentType: string, expiresAt: unknown, text: string | undefined, value64: unknown): Put {
-  if (expiresAt !== undefined && (typeof expiresAt !== "string" || Number.isNaN(Date.parse(expiresAt)))) {
-    throw new InvalidRecord(
-      `expiresAt: expected a time such as 2027-01-01T00:00:00Z, found ${JSON.stringify(expiresAt)}`,
-    );
-  }
+function putOf(contentType: string, expiry: unknown, text: string | undefined, value64: unknown): Put {
+  const expiresAt = checkedExpiry(expiry);
   const exact = typeof value64 === "string" ? bytesOfBase64(value64) : undefined;
   const isSame = (a: string, b: string) =>
     tryParseJson(a) !== undefined && tryParseJson(b) !== undefined && compact(a) === compact(b);
@@ -191,7 +198,7 @@ export function writeOfRow(fields: readonly string[], columns: readonly (string 
   if (op !== "") {
     if (!op.trimStart().startsWith("{") || tryParseJson(op) === undefined)
       throw new InvalidRecord("op: expected a JSON object");
-    return { ...address, content: { op } };
+    return { ...address, content: { op, expiresAt: checkedExpiry(expiresAt || undefined) } };
   }
   return { ...address, content: putOf(contentType, expiresAt || undefined, value || undefined, value64 || undefined) };
 }

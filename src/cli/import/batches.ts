@@ -114,15 +114,16 @@ export function needsIdempotencyKey(type: string, { content }: Write): boolean {
 function together(type: string, first: Put | OpBody, second: Put | OpBody): Put | OpBody | undefined {
   if (type === "register") return second;
   if ((type !== "counter" && type !== "set") || !("op" in first) || !("op" in second)) return undefined;
+  if (first.expiresAt !== second.expiresAt) return undefined;
   if (type === "counter") {
     const sum = amountIn(first) + amountIn(second);
-    return Number.isSafeInteger(sum) ? { op: JSON.stringify({ add: sum }) } : undefined;
+    return Number.isSafeInteger(sum) ? { ...first, op: JSON.stringify({ add: sum }) } : undefined;
   }
   const { add: a, ...rest } = JSON.parse(first.op);
   const { add: b, ...others } = JSON.parse(second.op);
   if (Object.keys(rest).length + Object.keys(others).length > 0 || !Array.isArray(a) || !Array.isArray(b))
     return undefined;
-  return { op: JSON.stringify({ add: [...new Set([...a, ...b])] }) };
+  return { ...first, op: JSON.stringify({ add: [...new Set([...a, ...b])] }) };
 }
 
 /**

@@ -223,7 +223,6 @@ const BATCH_RECORDS = 128;
 const CHECKPOINT_EVERY_MS = 1000;
 const NAME_BYTES = 8;
 
-// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
 export async function importFile(file: string, options: ImportOptions): Promise<ExitCode> {
   const concurrency = checkOptions(options);
   const types = parseTypes(options.types, options.decimal);
@@ -240,8 +239,6 @@ export async function importFile(file: string, options: ImportOptions): Promise<
   const found = options.resume && statePath !== undefined ? loadCheckpoint(statePath, identity) : undefined;
   const source = await openSource(file, options.encoding);
   const reading = recordOptions(options, status);
-  if (options.ttl !== undefined && CHANGED.has(reading.type))
-    throw usage(`--ttl: the bucket is of type ${reading.type}, and counters, sets and maps do not expire`);
   const { indexes = [], ttlMs } = bucketSettingsIn(status, options.bucket);
   const reopen = canBeReadTwice(file) ? () => openSource(file, options.encoding) : undefined;
   const { rowJson, notices, lateNotices, suspicions, backslashes } = await surveyColumns(source, reading, {

@@ -52,13 +52,14 @@ export function itemOf(
   { key, key64, sort, content }: Write,
   idempotencyKey: string | undefined,
 ): Item {
-  if ("op" in content) return { bucket, key, sort, idempotencyKey, op: new JsonOp(content.op) as object };
-  const { value, contentType, expiresAt } = content;
+  const { expiresAt } = content;
   const lasting = hasTtl && neverExpires(content) ? NO_TTL : undefined;
   const isDated = given === undefined && expiresAt !== undefined;
   const atMs = isDated ? Math.max(EXPIRY_MS_MIN, Date.parse(expiresAt)) : undefined;
-  const dated = takesInstants ? { [EXPIRES_AT_MS]: atMs } : { expiresAt: atMs };
+  const dated = takesInstants && !("op" in content) ? { [EXPIRES_AT_MS]: atMs } : { expiresAt: atMs };
   const expiry = isDated ? dated : { ttl: given ?? lasting };
+  if ("op" in content) return { bucket, key, sort, idempotencyKey, op: new JsonOp(content.op) as object, ...expiry };
+  const { value, contentType } = content;
   return { bucket, key, [KEY64]: key64, sort, idempotencyKey, value, contentType, ...expiry };
 }
 

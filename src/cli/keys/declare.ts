@@ -185,6 +185,7 @@ function addWriteCommands(program: Command, onExit: OnExit): void {
   addCounterCommand(program, onExit);
   addSetCommands(program, onExit);
   addMapCommands(program, onExit);
+  addTouchCommand(program, onExit);
 }
 
 function withCellOptions(command: Command): Command {
@@ -211,6 +212,7 @@ function addCounterCommand(program: Command, onExit: OnExit): void {
   const add = declare(program, "add", "add to a counter, and print its new value", [
     "murmur add visits home 1",
     "murmur add visits home -5",
+    "murmur add usage acme 1 --ttl 1h",
   ])
     .argument("<bucket>")
     .addArgument(KEY())
@@ -223,7 +225,32 @@ function addCounterCommand(program: Command, onExit: OnExit): void {
 function withEditOptions(command: Command): Command {
   const description = "minimal: do not fetch the new value, which needs the role read, and costs much if it is large";
   return withWriteOptions(
-    command.addOption(new Option("--return <what>", description).choices(["minimal", "representation"])),
+    withExpiryOptions(command).addOption(
+      new Option("--return <what>", description).choices(["minimal", "representation"]),
+    ),
+  );
+}
+
+function withExpiryOptions(command: Command): Command {
+  const until = "keep the whole key at least until this time, such as 2030-01-01T00:00:00Z";
+  return command
+    .option(
+      "--ttl <duration>",
+      "keep the whole key at least for this time, such as 60s or 30d; none: for ever (default: the bucket's)",
+    )
+    .addOption(new Option("--expires-at <time>", until).conflicts("ttl"));
+}
+
+function addTouchCommand(program: Command, onExit: OnExit): void {
+  const touch = declare(program, "touch", "extend the life of a counter, set, map or agreed key, if it exists", [
+    "murmur touch profiles ada --ttl 30d",
+    "murmur touch profiles ada      # by the ttl of the bucket",
+  ])
+    .argument("<bucket>")
+    .addArgument(KEY());
+  for (const option of [WRITE_LEVEL, TIMEOUT, SORT, SESSION_FILE, TRACE]) touch.addOption(option());
+  withClusterOptions(withExpiryOptions(touch)).action(async (bucket, key, options) =>
+    onExit(await (await import("./touch.js")).touch(bucket, key, options)),
   );
 }
 

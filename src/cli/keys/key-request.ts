@@ -16,7 +16,7 @@ const IN_QUERY = {
   GET: ["timeout", "hedge", ...passedNames(PASSED_OPTIONS.read), "sort"],
   PUT: ["timeout", "ttl", "stamp", ...passedNames(PASSED_OPTIONS.put), "sort"],
   DELETE: ["timeout", ...passedNames(PASSED_OPTIONS.delete), "sort"],
-  POST: ["timeout", "sort"],
+  POST: ["timeout", "ttl", "expiresAt", "sort"],
 } as const;
 
 export type QueryOptions<Of extends Method = Method> = {

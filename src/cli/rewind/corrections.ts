@@ -2,7 +2,7 @@
  * The writes that turn the present content of a key or cell into its past one, for each type.
  */
 import { jsonAt, membersOf } from "../../util/exact-json.js";
-import type { OpBody, Put, Write } from "../export/exported.js";
+import type { OpBody, Write } from "../export/exported.js";
 
 export type Content = Write["content"];
 export type Correction = Content | "delete";
@@ -21,7 +21,10 @@ export function correctionsOf(type: string, present: readonly Content[], past: r
   if (to === undefined) return ["delete"];
   if (!("op" in to)) return wanted;
   const edits = type === "counter" ? counterEdits : type === "set" ? setEdits : mapEdits;
-  return edits(to.op, (present[0] as OpBody | undefined)?.op).map((op) => ({ op }));
+  const from = present[0] as OpBody | undefined;
+  const editsFrom = (base?: string) => edits(to.op, base).map((op) => ({ op, expiresAt: to.expiresAt }));
+  // No change shortens the life of a counter, a set or a map.
+  return from === undefined || hasSameExpiry(from, to) ? editsFrom(from?.op) : ["delete", ...editsFrom()];
 }
 
 /** Whether a record needs no correction. */
@@ -43,6 +46,7 @@ export function isHalfCorrected(
   past: readonly Content[],
 ): boolean {
   const [removal, addition] = correctionsOf(type, damaged, past);
+  if (addition !== undefined && removal === "delete") return present.length === 0;
   if (addition === undefined || type === "counter") return false;
   if (type === "siblings") return present.length > 0 && areEqual(present, unexpired(past).slice(0, present.length));
 
@@ -54,7 +58,7 @@ export function isHalfCorrected(
 }
 
 function unexpired(contents: readonly Content[]): Content[] {
-  return contents.filter((content) => "op" in content || expiryOf(content) > Date.now());
+  return contents.filter((content) => expiryOf(content) > Date.now());
 }
 
 function hasAll(some: readonly Content[], others: readonly Content[]): boolean {
@@ -62,12 +66,16 @@ function hasAll(some: readonly Content[], others: readonly Content[]): boolean {
 }
 
 export function isSame(a: Content, b: Content): boolean {
+  if (!hasSameExpiry(a, b)) return false;
   if ("op" in a || "op" in b) return (a as OpBody).op === (b as OpBody).op;
-  const hasSameExpiry = Math.abs(expiryOf(a) - expiryOf(b)) <= EXPIRY_TOLERANCE_MS;
-  return hasSameExpiry && a.contentType === b.contentType && a.value.equals(b.value);
+  return a.contentType === b.contentType && a.value.equals(b.value);
 }
 
-function expiryOf({ expiresAt }: Put): number {
+export function hasSameExpiry(a: Content, b: Content): boolean {
+  return Math.abs(expiryOf(a) - expiryOf(b)) <= EXPIRY_TOLERANCE_MS;
+}
+
+function expiryOf({ expiresAt }: Content): number {
   return expiresAt === undefined ? Number.MAX_SAFE_INTEGER : Date.parse(expiresAt);
 }
 

@@ -6,7 +6,7 @@ import { membersOf, tryParseJson } from "../../util/exact-json.js";
 import { inOneLine } from "../output/one-line.js";
 import { counted, shown } from "../output/terminal.js";
 import { cut } from "../output/width.js";
-import { type Content, isSame } from "./corrections.js";
+import { type Content, hasSameExpiry, isSame } from "./corrections.js";
 
 interface Difference {
   /** The names that lead to a member of JSON. It is empty for the value as a whole. */
@@ -34,11 +34,10 @@ export function differencesOf(present: readonly Content[], past: readonly Conten
   }
 
   const [from, to] = [textIn(a), textIn(b)];
-  if ("op" in a || "op" in b) return partsOf(from, to, []);
-  const parts = from === to ? [] : partsOf(from, to, []);
-  if (a.contentType !== b.contentType) parts.push({ path: ["(type)"], present: a.contentType, past: b.contentType });
-  if (!isSame(a, { ...a, expiresAt: b.expiresAt }))
-    parts.push({ path: ["(expiry)"], present: a.expiresAt ?? null, past: b.expiresAt ?? null });
+  const parts = partsOf(from, to, []);
+  if ("value" in a && "value" in b && a.contentType !== b.contentType)
+    parts.push({ path: ["(type)"], present: a.contentType, past: b.contentType });
+  if (!hasSameExpiry(a, b)) parts.push({ path: ["(expiry)"], present: a.expiresAt ?? null, past: b.expiresAt ?? null });
   return parts;
 }
 
@@ -65,7 +64,7 @@ function textIn(content: Content): string {
 }
 
 function expiryText(content: Content): string {
-  return "op" in content || content.expiresAt === undefined ? "" : ` until ${content.expiresAt}`;
+  return content.expiresAt === undefined ? "" : ` until ${content.expiresAt}`;
 }
 
 /** Of two objects, the members that differ. Of two lists, the elements that only one has. Otherwise a part of the text. */

@@ -135,8 +135,8 @@ class Rewind {
   /** Counts a record, and lists it in a dry run. Returns whether it is to be corrected. */
   private note(record: Comparison, line: ProgressLine): boolean {
     const { past, present, corrections, isChangedSince } = record;
-    const [first] = corrections;
-    const change = !first ? "equal" : first === "delete" ? first : present.length === 0 ? "create" : "update";
+    const last = corrections.at(-1);
+    const change = !last ? "equal" : last === "delete" ? last : present.length === 0 ? "create" : "update";
     if (isChangedSince) this.leave(record, line);
     else this.counts[change]++;
     if (change === "equal") return false;

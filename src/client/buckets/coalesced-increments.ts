@@ -33,16 +33,20 @@ import type {
   Consistency,
   EditOptions,
 } from "../types/options.js";
+import { type ChangeExpiry, expiryOfChange } from "../values/expiry.js";
 import { described } from "../values/json.js";
 import { checkedAmount } from "../values/values.js";
 import { batchOf } from "./batch.js";
+
+/** A counter, with the expiry of the increments that are added up. */
+type Counter = BatchRead & ChangeExpiry;
 
 /** The sum of some increments of one counter. */
 abstract class Sum extends ExactSum {
   readonly write: BatchChange;
   private readonly op = { add: 0 };
 
-  constructor(counter: BatchRead, idempotencyKey: string | true | undefined) {
+  constructor(counter: Counter, idempotencyKey: string | true | undefined) {
     super();
     const named = idempotencyKey === undefined ? {} : { idempotencyKey };
     this.write = { ...counter, op: this.op, ...named };
@@ -250,6 +254,7 @@ interface Caller {
 interface Window {
   readonly batch: IncrementBatch;
   readonly idempotencyKey: true | undefined;
+  readonly expiry: ChangeExpiry;
   /** The newest sum of each counter, to which the next increment is added. */
   readonly sums: Map<string, AwaitedSum>;
 }
@@ -312,11 +317,13 @@ export class IncrementCoalescer {
     const { idempotencyKey, sort } = options;
     const { world, levels } = this.shared;
     const isMinimal = options.return === "minimal";
+    const expiry = expiryOfChange(options);
     const consistency = levelOf("w", options, levels);
     const timeoutMs = checkedTimeout(options.timeoutMs ?? this.shared.timeoutMs);
     // Increments with and without a sort key are kept apart: one kind is wrong for the bucket, and a node refuses its
     // whole batch.
-    const name = `${consistency} ${options.timeoutMs} ${idempotencyKey} ${sort === undefined} ${isMinimal}`;
+    const kind = `${idempotencyKey} ${sort === undefined} ${isMinimal} ${expiry.ttl} ${expiry.expiresAt}`;
+    const name = `${consistency} ${options.timeoutMs} ${kind}`;
     const known = this.open.get(name);
     const nowMs = world.nowMs();
     const leastMs = timeoutMs * (1 - WAIT_SHARE);
@@ -329,14 +336,19 @@ export class IncrementCoalescer {
     };
     const sending = { consistency, isMinimal, timeoutMs, untilMs: nowMs + timeoutMs, isPatient: isPatient(options) };
     const batch = new IncrementBatch(this.shared, sending, [], onSealed);
-    const window = { batch, idempotencyKey: idempotencyKey === true ? idempotencyKey : undefined, sums: new Map() };
+    const window = {
+      batch,
+      idempotencyKey: idempotencyKey === true ? idempotencyKey : undefined,
+      expiry,
+      sums: new Map(),
+    };
     this.open.set(name, window);
     return window;
   }
 
   /** The sum to add to. A new one begins when the old one would not stay exact. */
   private sumIn(
-    { batch, idempotencyKey, sums }: Window,
+    { batch, idempotencyKey, expiry, sums }: Window,
     key: string,
     sort: string | undefined,
     by: number,
@@ -346,7 +358,7 @@ export class IncrementCoalescer {
     const known = sums.get(name);
     if (known?.fits(by)) return known;
     checkKey(key);
-    const counter = { bucket: this.bucket, key, ...(sort === undefined ? {} : { sort }) };
+    const counter = { bucket: this.bucket, key, ...(sort === undefined ? {} : { sort }), ...expiry };
     const sum = new AwaitedSum(counter, idempotencyKey, this.errors, (calls) => {
       this.calls -= calls;
     });
@@ -361,7 +373,7 @@ class AwaitedSum extends Sum {
   readonly callers: Caller[] = [];
 
   constructor(
-    counter: BatchRead,
+    counter: Counter,
     idempotencyKey: true | undefined,
     private readonly errors: BucketErrors,
     private readonly onDone: (calls: number) => void,
@@ -395,7 +407,8 @@ export async function addMany(
 ): Promise<AddResult[]> {
   const { signal } = options;
   const consistency = levelOf("w", options, shared.levels);
-  const sumsByKey = new SumsByKey(bucket, idempotencyKeyOf(options.idempotencyKey, shared.world.random));
+  const idempotencyKey = idempotencyKeyOf(options.idempotencyKey, shared.world.random);
+  const sumsByKey = new SumsByKey(bucket, idempotencyKey, expiryOfChange(options));
   if (!(Symbol.iterator in Object(increments)))
     throw wrongType(`addMany takes a list of pairs, such as [['home', 1]], not ${described(increments)}`);
   for (const [key, by] of increments) sumsByKey.add(key, by);
@@ -425,6 +438,7 @@ class SumsByKey {
   constructor(
     private readonly bucket: string,
     private readonly idempotencyKey: string | undefined,
+    private readonly expiry: ChangeExpiry,
   ) {}
 
   add(key: string, by: number): void {
@@ -456,7 +470,7 @@ class SumsByKey {
     if (idempotencyKey !== undefined && idempotencyKey.length > IDEMPOTENCY_KEY_LENGTH_MAX) {
       throw badRequest(tooLong(this.idempotencyKey, key));
     }
-    const sum = new KeySum({ bucket: this.bucket, key }, idempotencyKey);
+    const sum = new KeySum({ bucket: this.bucket, key, ...this.expiry }, idempotencyKey);
     this.byKey.set(key, sum);
     this.sums.push(sum);
     return sum;
@@ -474,7 +488,7 @@ class KeySum extends Sum {
   listener: Listener | undefined;
 
   constructor(
-    counter: BatchRead,
+    counter: Counter,
     private readonly idempotencyKey: string | undefined,
   ) {
     super(counter, idempotencyKey);

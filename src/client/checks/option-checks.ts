@@ -31,6 +31,7 @@ import type {
   DeleteOptions,
   EditOptions,
   EntriesOptions,
+  Extending,
   GetManyOptions,
   GetOptions,
   KeysOptions,
@@ -40,6 +41,7 @@ import type {
   PutOptions,
   RangeOptions,
   SchemaOptions,
+  TouchOptions,
   UpdateOptions,
 } from "../types/options.js";
 import { foreignRemedy, type Meaning, meaningOf } from "./option-meanings.js";
@@ -51,7 +53,9 @@ const LEVELS: Names<LevelOptions> = { consistency: true, r: true, w: true };
 const CALL: Names<CallOptions> = { ...LEVELS, timeoutMs: true, signal: true };
 const CELL: Names<CellOptions> = { ...CALL, sort: true };
 const CHANGE: Names<ChangeOptions> = { ...CELL, context: true, idempotencyKey: true };
-const EDIT: Names<EditOptions> = { ...CHANGE, return: true };
+const EXPIRY: Names<Extending> = { ttl: true, expiresAt: true };
+const EDIT: Names<EditOptions> = { ...CHANGE, ...EXPIRY, return: true };
+const TOUCH: Names<TouchOptions> = { ...CELL, ...EXPIRY, idempotencyKey: true };
 const DELETE: Names<DeleteOptions> = {
   ...CHANGE,
   hedge: true,
@@ -77,7 +81,7 @@ const KEYS: Names<KeysOptions> = { ...CALL, limit: true, after: true, prefix: tr
 const ENTRIES: Names<EntriesOptions> = { ...KEYS, single: true };
 const DELETE_ALL: Names<DeleteAllOptions> = { prefix: true, onProgress: true, ...CALL };
 const FIND: Names<FindOptions> = { equal: true, ...RANGE };
-const ADD_MANY: Names<AddManyOptions> = { ...CALL, idempotencyKey: true, return: true };
+const ADD_MANY: Names<AddManyOptions> = { ...CALL, ...EXPIRY, idempotencyKey: true, return: true };
 const FOLLOW: Names<FollowOptions> = { timeoutMs: true, signal: true, merge: true, onError: true };
 const WATCH: Names<WatchOptions> = { ...FOLLOW, sort: true };
 const CHANGES: Names<ChangesOptions> = {
@@ -144,6 +148,7 @@ const TAKEN = {
   addMany: ADD_MANY,
   editSet: EDIT,
   editMap: EDIT,
+  touch: TOUCH,
   keys: KEYS,
   entries: ENTRIES,
   deleteAll: DELETE_ALL,
@@ -216,6 +221,7 @@ export const CONCERNS = {
   addMany: [...OF_WRITES, "expiry"],
   editSet: OF_EDITS,
   editMap: OF_EDITS,
+  touch: OF_EDITS,
   keys: [...OF_PAGES, "ascending"],
   entries: [...OF_PAGES, "ascending", "cell", "siblings"],
   deleteAll: [...OF_REMOVALS, "readLevel", "limit"],
@@ -351,7 +357,7 @@ const WITHOUT_OPTION: Readonly<Partial<Record<Meaning, string>>> = {
   absence: "only put and create can ask that a key has no value, in a bucket with `writes: agreed`",
   condition: `this call takes no such condition: ${CONDITIONS}`,
   fence: `this call takes no such condition: ${CONDITIONS}`,
-  expiry: "only the values of put, create, compareAndSet and update expire: counters, sets and maps do not",
+  expiry: "a ttl is for touch, and for the calls that write a value or change a counter, a set or a map",
   order: "this call has one order, which cannot be changed",
   ascending: "keys come in the order of their hashes; only the cells of a row are sorted",
   setting: "the settings of a bucket are made in cluster.yaml, or with db.createBucket(NAME, settings)",
@@ -437,8 +443,7 @@ export function forgetWarnings(): void {
   warned.clear();
 }
 
-/** The concerns of an edit of a set or a map. One that only removes leaves nothing that could expire. */
-export function concernsOfEdit(removes: boolean, adds: boolean): Concerns {
-  if (!removes) return OF_EDITS;
-  return adds ? [...OF_REMOVALS, "expiry"] : OF_REMOVALS;
+/** The concerns of an edit of a set or a map. */
+export function concernsOfEdit(removes: boolean): Concerns {
+  return removes ? [...OF_REMOVALS, "expiry"] : OF_EDITS;
 }

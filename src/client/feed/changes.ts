@@ -148,7 +148,7 @@ export class YieldedStates {
   private older = new Map<string, string>();
 
   /** Notes a change. Returns false if it has the state that was last yielded for its key. */
-  add({ kind, key, key64, sort, context, value, siblings }: ChangeResponse): boolean {
+  add({ kind, key, key64, sort, context, value, siblings, expiresAt }: ChangeResponse): boolean {
     // After these the reader has dropped states, and needs those that are still there once more.
     if (kind === "reset" || kind === "clear") {
       this.recent.clear();
@@ -156,7 +156,7 @@ export class YieldedStates {
       return true;
     }
     const id = JSON.stringify([key, key64, sort]);
-    const whole = `${kind} ${context} ${siblings?.map((each) => each.value).join() ?? value}`;
+    const whole = `${kind} ${context} ${expiresAt} ${siblings?.map((each) => each.value).join() ?? value}`;
     const state = whole.length <= UNHASHED_CHARACTERS_MAX ? whole : createHash("sha256").update(whole).digest("base64");
     if ((this.recent.get(id) ?? this.older.get(id)) === state) return false;
     if (this.recent.size >= REMEMBERED_MAX) {

@@ -17,6 +17,7 @@ export const SESSION_CALLS = [
   "removeFrom",
   "editSet",
   "editMap",
+  "touch",
   "count",
   "elements",
   "fields",

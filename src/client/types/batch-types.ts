@@ -9,6 +9,7 @@ import type {
   BatchFailed,
   Consistency,
   Expiring,
+  Extending,
   GetResult,
   LevelOptions,
   Narrowed,
@@ -68,10 +69,13 @@ export interface BatchDelete extends BatchRead {
   readonly fence?: number | undefined;
 }
 
-/** A change of a counter, a set or a map in a batch. */
-export interface BatchChange extends BatchRead {
-  /** What `add`, `editSet` or `editMap` take: `{ add: 1 }`, `{ add: ['red'] }`, `{ set: { name: 'Ada' } }`. */
-  readonly op: { readonly add: number } | SetEdit | MapEdit;
+/** A change of a counter, a set or a map in a batch, or a `touch`. */
+export interface BatchChange extends BatchRead, Extending {
+  /**
+   * What `add`, `editSet` or `editMap` take: `{ add: 1 }`, `{ add: ['red'] }`, `{ set: { name: 'Ada' } }`. With
+   * `{ touch: true }`, the `value` of the result says whether the key exists.
+   */
+  readonly op: { readonly add: number } | SetEdit | MapEdit | { readonly touch: true };
   /** The `context` of an earlier response: this write replaces or removes what that response has seen. */
   readonly context?: string | undefined;
   /** Makes this write idempotent, as for `put`: it is applied once, however often it is sent. */

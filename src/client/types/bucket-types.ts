@@ -47,6 +47,7 @@ import type {
   Single,
   SingleCellPage,
   SingleResult,
+  TouchOptions,
   UpdateOptions,
   WithValue,
   WriteResult,
@@ -264,6 +265,13 @@ export interface Bucket<Value = unknown, Input = Value> {
     edit: MapEdit,
     options: EditOptions & SpeltLevels<Level>,
   ): Promise<WriteResult>;
+  /**
+   * Extends the life of a key without changing or creating it, and tells whether it exists. It is for counters, sets, maps
+   * and buckets with `writes: agreed`, whose keys keep their `version`.
+   *
+   *     if (!(await profiles.touch('ada', { ttl: '30d' }))) console.log('the profile has lapsed')
+   */
+  touch<Level extends string = string>(key: string, options?: TouchOptions & SpeltLevels<Level>): Promise<boolean>;
   /** Reads a counter. A key that does not exist counts as 0. */
   count<Level extends string = string>(
     key: string,

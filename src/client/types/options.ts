@@ -339,8 +339,28 @@ export interface ChangeOptions extends CellOptions {
   readonly idempotencyKey?: string | true | undefined;
 }
 
+/** The expiry of a counter, a set, a map or a touched key. It only ever moves to a later time. */
+export interface Extending {
+  /**
+   * The whole key or cell lives at least for this time: `60s`, `30d`, or a number of milliseconds. With `none` it never
+   * expires. Default: the `ttl` of the bucket. A key that never expires rejects a time with the code `permanent-key`.
+   */
+  readonly ttl?: "none" | (string & {}) | number | undefined;
+  /**
+   * Instead of `ttl`, until when it lives at least, by the clocks of the nodes: a Date, an ISO string, or milliseconds
+   * since 1970. A time that has passed creates no key.
+   */
+  readonly expiresAt?: Date | string | number | undefined;
+}
+
+/** Options of `touch`. */
+export interface TouchOptions extends CellOptions, Extending {
+  /** The idempotency key of this touch: a repetition with it extends nothing further. */
+  readonly idempotencyKey?: string | true | undefined;
+}
+
 /** Options of a change of a counter, a set or a map. */
-export interface EditOptions<Return = "minimal" | "representation"> extends ChangeOptions {
+export interface EditOptions<Return = "minimal" | "representation"> extends ChangeOptions, Extending {
   /**
    * With `minimal`, the result has a `context` but no `value`. That saves most of the work if the set or map is large,
    * and the token needs no role `read`. Default: `representation`.
@@ -358,7 +378,7 @@ export interface ChangeResult<Value> extends WriteResult {
 }
 
 /** Options of `addMany`. */
-export interface AddManyOptions<Return = "representation"> extends CallOptions {
+export interface AddManyOptions<Return = "representation"> extends CallOptions, Extending {
   /** With `minimal`, the results have no values, and the token needs no role `read`. Default: `representation`. */
   readonly return?: Return | undefined;
   /** The idempotency key of the whole call, or `true` for a random one. The same increments with the same key count once. */
@@ -383,6 +403,8 @@ export interface ReadResult<Value> extends InSessionResult {
   readonly found: boolean;
   /** The counter, set or map; 0, [] or {} when the key does not exist. */
   readonly value: Value;
+  /** When the key expires. Undefined if it does not. */
+  readonly expiresAt?: Date;
   /** Opaque text. Give it to a later change that should remove only what was read here. */
   readonly context: string;
   /** The replicas that the node asked for this read, and how they responded. */

@@ -1,15 +1,17 @@
 /**
  * The options `ttl` and `expiresAt` of a write, as nodes get them.
  *
- * An `expiresAt` is sent as the time that is left by this machine's clock, which every release understands, and which
- * is right even if that clock is wrong. The header `Murmur-Ttl-From` says from when it counts, so a node whose clock
- * agrees stores the exact time (server/http/expiry.ts).
+ * The `expiresAt` of a put is sent as the time that is left by this machine's clock, which every release understands,
+ * and which is right even if that clock is wrong. The header `Murmur-Ttl-From` says from when it counts, so a node whose
+ * clock agrees stores the exact time (server/http/expiry.ts).
+ *
+ * That of a change is sent as it is: the latest expiry of a key wins, so each delay would move the end of a fixed window.
  */
 
 import { parseDurationMs } from "../../util/text.js";
 import { ttlOf } from "../checks/arguments.js";
 import { badRequest } from "../errors.js";
-import type { PutOptions } from "../types/options.js";
+import type { Extending, PutOptions } from "../types/options.js";
 import { kindOf, shown } from "./json.js";
 
 /** A `ttl` for a node, or the time of an `expiresAt`. */
@@ -37,6 +39,19 @@ export function expiryIn({ ttl, expiresAt }: Pick<PutOptions, "ttl" | "expiresAt
   throw badRequest(
     `expiresAt takes a Date, a text such as '2030-01-01T00:00:00Z', or milliseconds since 1970, not ${shown(expiresAt)}`,
   );
+}
+
+export interface ChangeExpiry {
+  readonly ttl: string | undefined;
+  readonly expiresAt: number | undefined;
+}
+
+/** The expiry of a change or a touch. Nodes of the previous release refuse both fields, so none drops them in silence. */
+export function expiryOfChange(options: Extending): ChangeExpiry {
+  const expiry = expiryIn(options) ?? undefined;
+  return expiry instanceof Date
+    ? { ttl: undefined, expiresAt: expiry.getTime() }
+    : { ttl: expiry, expiresAt: undefined };
 }
 
 /** When a value would expire that is written now. A number counts milliseconds. */

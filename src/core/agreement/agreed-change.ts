@@ -23,7 +23,8 @@ import {
 } from "./agreed-rules.js";
 import { expireIfDue } from "./expire.js";
 import { restamped } from "./restamp.js";
-import { judgePhase, keptCalls } from "./transactions/transaction-change.js";
+import { expiryAfterTouch, isNeedlessTouch, withKeptExpiry } from "./touch.js";
+import { judgePhase, keptCalls, type PhaseRequest } from "./transactions/transaction-change.js";
 
 /** A request that waits for its outcome. */
 export interface QueuedRequest {
@@ -83,7 +84,7 @@ function hasMade({ op, step: phase, version }: Omit<Propose, "kind">, current: A
   return op !== undefined && phase === undefined && compareStamps(current?.version ?? NO_VERSION, version) === 0;
 }
 
-/** What a single read, put or delete meets in a cell. The first of these that applies counts. */
+/** What a single read, put, delete or touch meets in a cell. The first of these that applies counts. */
 export type Ruling =
   /** The cell has the version of this change, so an earlier attempt has made it. */
   | "made"
@@ -97,7 +98,7 @@ export type Ruling =
   | "fenced"
   /** The request's condition does not hold. */
   | "unmet"
-  /** The request only reads, or is a delete that has nothing to do. */
+  /** The request only reads, or is a delete or a touch that has nothing to do. */
   | "no-change"
   /** The cell's version is not below that of the change, which so needs a new one. */
   | "overtaken"
@@ -115,7 +116,9 @@ export function rulingOn(cell: Agreed, request: Omit<Propose, "kind">, known: Fo
   if (fence !== undefined && fence < cell.fence) return "fenced";
   if (!holds(condition, cell)) return "unmet";
   if (op === undefined || (op.kind === "delete" && isNeedlessDelete(cell, request))) return "no-change";
-  // The time alone is the fencing token, so two versions never share it.
+  if (op.kind === "touch" && isNeedlessTouch(cell, op.expiry, request.id)) return "no-change";
+  // The time alone is the fencing token, so two versions never share it. A touch makes no version, but a late copy of it
+  // must not extend a value that was written since.
   return version.timeUs <= cell.version.timeUs ? "overtaken" : "write";
 }
 
@@ -125,9 +128,14 @@ function isNeedlessDelete(cell: Agreed, { upTo, fence = 0, id }: Omit<Propose, "
   return isSpared || (cell.tombstone && fence <= cell.fence && id === undefined);
 }
 
-function judge(current: Agreed | undefined, request: Omit<Propose, "kind">, moment: JudgingContext): Judgement {
+function judge(current: Agreed | undefined, asked: Omit<Propose, "kind">, moment: JudgingContext): Judgement {
   const cell = current ?? UNTOUCHED;
-  if (request.step !== undefined) return judgePhase(cell, request, request.step, moment);
+  const request = withKeptExpiry(asked, cell);
+  if (request.step !== undefined) {
+    // No transaction touches a key, so only a faulty peer sends that.
+    if (request.op?.kind === "touch") return same("barred", cell);
+    return judgePhase(cell, request as PhaseRequest, request.step, moment);
+  }
 
   const known = request.id === undefined ? undefined : findId(cell, "known", request.id, moment);
   const ruling = rulingOn(cell, request, known);
@@ -150,8 +158,13 @@ function same(status: ProposeReply["status"], { version }: { readonly version: S
   return { kind: "same", status, version };
 }
 
-/** The state that a put or a delete makes. */
+/** The state that a put, a delete or a touch makes. */
 function stateAfter(cell: Agreed, request: Omit<Propose, "kind">, moment: JudgingContext): Agreed {
+  if (request.op?.kind === "touch") {
+    const expiresAtMs = expiryAfterTouch(cell, request.op.expiry);
+    const known = knownAfter(cell, { ...request, version: cell.version }, moment);
+    return { ...cell, stamp: moment.ballot, expiresAtMs, known, fence: Math.max(cell.fence, request.fence ?? 0) };
+  }
   const state = {
     ...written(cell, request.op as Put | Delete, request.version, request.fence ?? 0),
     stamp: moment.ballot,

@@ -34,6 +34,7 @@ import { type Agreed, agreed, contextOf, NO_VERSION } from "../crdt/agreement/ag
 import { isDue } from "../crdt/agreement/agreed-expiry.js";
 import { hasWaitingChange, type Lock, type Slot } from "../crdt/agreement/slot.js";
 import { highestTimeUs, isEmptyContext, lastStampOf } from "../crdt/causal-context.js";
+import type { Expiry } from "../crdt/operation.js";
 import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
 import type { CachedValue } from "../replica/packed/collection-cache.js";
@@ -49,6 +50,7 @@ import { ForwardedProposal, type ProposalEnd, READING, withConnectedReplicas } f
 import { knownValueOf, readOf, withKnownValue } from "./known-value.js";
 import { acceptorsOf, latestOf } from "./proposer.js";
 import { idFromVersion } from "./restamp.js";
+import { touchRefusal } from "./touch.js";
 import { isWorthPassing } from "./transactions/lock-passing.js";
 import { finish, resolve, SlotWaiter } from "./transactions/transaction-finish.js";
 
@@ -279,7 +281,7 @@ export function writeAgreed(deps: AgreedDeps, request: WriteRequest, done: (outc
   const { op, level } = request;
   const refusal = refusalToStamp(deps, request);
   if (refusal !== undefined) return refuse(refusal);
-  if (op.kind !== "put" && op.kind !== "delete") {
+  if (op.kind !== "put" && op.kind !== "delete" && op.kind !== "touch") {
     return refuse(failureBeforeSending("type-mismatch", level, `a register has no operation "${op.kind}"`));
   }
   if (request.id === undefined && request.attempt?.repeatedMs !== undefined)
@@ -405,6 +407,8 @@ class AgreedWrite {
     const { status, state, version = NO_VERSION } = end;
     const present = state?.version ?? NO_VERSION;
     if (status === "done") this.renewCachedValue();
+    const { op } = this.wanted;
+    if (status === "done" && op?.kind === "touch") return this.onTouched(state, op.expiry, calls);
     if (status === "done") return this.done({ ok: true, context: contextOf(version), replicas: calls.report() });
     const kind = status === "id-reused" || status === "fenced" ? status : "unmet";
     const detail = kind === "unmet" ? unmetText(this.wanted.condition, state) : REFUSAL_DETAILS[kind];
@@ -418,6 +422,14 @@ class AgreedWrite {
     const { storageKey } = this.place;
     const { op } = this.request;
     if (op.kind === "put" && collections.agreedValue(storageKey)) collections.onAgreedValue(storageKey, op);
+  }
+
+  /** The state is an outline, so the view tells only whether there is a value, and when it expires. */
+  private onTouched(state: Agreed | undefined, expiry: Expiry, calls: ReplicaCalls): void {
+    const refusal = touchRefusal(state, expiry);
+    if (refusal !== undefined) return this.fail(refusal.kind, refusal.detail);
+    const view = agreed.view(state, 0);
+    this.done({ ok: true, context: view.context, view, replicas: calls.report() });
   }
 
   private fail(kind: FailureKind, detail: string, mayHaveApplied = false): void {

@@ -245,8 +245,9 @@ export class Access {
   }
 }
 
-function returnsNewValue({ kind }: WriteRequest["op"]): boolean {
-  return kind !== "put" && kind !== "delete";
+/** A touch tells only whether its key exists, as a conditional put does. */
+export function returnsNewValue({ kind }: WriteRequest["op"]): boolean {
+  return kind !== "put" && kind !== "delete" && kind !== "touch";
 }
 
 const INVALID = 'Bearer realm="murmur", error="invalid_token"';

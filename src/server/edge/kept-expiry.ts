@@ -1,6 +1,9 @@
 /**
- * A write with `ttl=keep` names the version that it replaces, and the expiry of a version never changes. So the node
- * reads the key, and makes an ordinary put with that expiry. If it has read a later version, the put's condition fails.
+ * A write with `ttl=keep` names the version that it replaces, and the proposer gives it that value's expiry.
+ *
+ * A proposer of the previous release cannot. But beside one there is no touch, so the expiry of a version never changes:
+ * the node reads the key, and makes an ordinary put with that expiry. If it has read a later version, the put's
+ * condition fails.
  */
 
 import { lastExpiryMs } from "../../api/value-json.js";
@@ -10,7 +13,7 @@ import { WITHOUT_WAITING } from "../../core/queue/background-queue.js";
 import type { Edge } from "./edge.js";
 
 /**
- * Calls `onReady` with all writes and the time that is left for them, or else `onFailed`. Those in `keeping` then have
+ * Calls `onReady` with all writes and the time that is left for them, or else `onFailed`. Those in `keeping` then get
  * the expiry of their key's value. A write that creates its key stays as it is, with the ttl of its bucket.
  */
 export function keepExpiries<Write extends TransactionKey & Pick<WriteRequest, "op" | "condition">>(
@@ -25,6 +28,14 @@ export function keepExpiries<Write extends TransactionKey & Pick<WriteRequest, "
 ): void {
   const replacing = keeping.filter(({ condition }) => condition?.kind === "versions");
   if (replacing.length === 0) return onReady(writes, timeoutMs);
+  if (edge.node.clusterVersion.isCurrent) {
+    const asKeeping = (write: Write) => ({ ...write, condition: { ...write.condition, kind: "keeping" } });
+    return onReady(
+      writes.map((write) => (replacing.includes(write) ? asKeeping(write) : write)),
+      timeoutMs,
+    );
+  }
+
   const untilMs = performance.now() + timeoutMs;
   const ready = [...writes];
   let pending = replacing.length;

@@ -51,7 +51,9 @@ export async function readStored(name: KeyName, level: string): Promise<Stored> 
 /** Makes a change, unless the value is outdated. Throws why the change has failed. */
 export async function makeChange(shown: Shown, change: ValueChange): Promise<Outcome> {
   const isAgreed = shown.settings.writes === "agreed";
-  const base = isAgreed && !change.isForced ? shown.stored : await readAgain(shown);
+  // A touch moves the expiry of an agreed value and keeps its version, so the condition would not notice it.
+  const isConditionEnough = isAgreed && shown.stored.contents[0]?.expiresAt === undefined;
+  const base = isConditionEnough && !change.isForced ? shown.stored : await readAgain(shown);
   if (!change.isForced && summaryOf(base) !== summaryOf(shown.stored)) return "outdated";
   const { context, contents } = base;
   const ifUnchanged = contents.length === 0 ? { ifAbsent: true } : { ifVersion: context };

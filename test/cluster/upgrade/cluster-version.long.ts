@@ -29,7 +29,7 @@ const ALL = { consistency: "ALL" } as const;
 
 async function clusterOf(context: TestContext) {
   const { cluster, nodes } = await createCluster({
-    buckets: { seats: { writes: "agreed" }, jobs: { type: "row", feed: true } },
+    buckets: { hits: { type: "counter" }, seats: { writes: "agreed" }, jobs: { type: "row", feed: true } },
     limits: { clockSkewMsMax: 1000, requestDeadlineMs: 20_000 },
     partitions: 4,
     deadlineMs: 120_000,
@@ -65,6 +65,27 @@ function untilDone(call: () => Promise<unknown>): Promise<unknown> {
   );
 }
 
+async function usingOnly({ url }: TestNode, use: (db: MurmurClient) => Promise<void>): Promise<void> {
+  const db = new MurmurClient({ nodes: [url], onlyGivenNodes: true, timeoutMs: PATIENCE_MS });
+  await use(db).finally(() => db.close());
+}
+
+/** Beside a member of the last release, a node of either release refuses these calls, and drops no expiry. */
+function expectNoExpiringChanges(node: TestNode): Promise<void> {
+  return usingOnly(node, async (db) => {
+    const hits = db.bucket("hits");
+    const refusal = { message: /0\.11\.0.*upgrade all/, mayHaveApplied: false };
+    for (const expiry of [{ ttl: "1h" }, { expiresAt: Date.now() + 3_600_000 }]) {
+      const writes = [{ bucket: "hits", key: "k", op: { add: 1 }, ...expiry }];
+      await assert.rejects(hits.add("k", 1, expiry), refusal);
+      await assert.rejects(db.batch({ writes, partial: false }), refusal);
+      await assert.rejects(db.bucket("hits", { coalesceMs: 1 }).add("k", 1, expiry), refusal);
+      for (const bucket of [hits, db.bucket("seats")]) await assert.rejects(bucket.touch("k", expiry), refusal);
+    }
+    assert.equal(await hits.exists("k"), false);
+  });
+}
+
 /** Commits to the store of a stopped node what every feature commits with its first new record. */
 async function storeNewData({ folder }: TestNode): Promise<void> {
   const storage = openStorage({ dir: folder, durability: "os", limits: DEFAULT_LIMITS });
@@ -88,12 +109,19 @@ test("the version follows the members through restarts, and an upgrade alone lea
   await db.bucket("users").put("ada", "old", ALL);
   for (const node of [n1, n2]) await restartAs(node, undefined);
   assert.deepEqual([await versionAt(n1), await versionAt(n2)], [PREVIOUS_VERSION, PREVIOUS_VERSION]);
+  for (const node of [n1, n3]) await expectNoExpiringChanges(node);
+  const ofCounters = { type: "counter", ttl: "1h" } as const;
+  await usingOnly(n1, async (only) => {
+    await assert.rejects(only.createBucket("minutes", ofCounters), /upgrade all nodes/);
+    await assert.rejects(only.alterBucket("hits", { ttl: "1h" }), /upgrade all nodes/);
+  });
   await restartAs(n3, undefined);
   await untilVersion(VERSION, ...nodes);
   await untilDone(() => db.bucket("users").put("bob", "new", ALL));
   await db.transaction(async (tx) => {
     for (const key of ["a", "b"]) tx.put("seats", key, 1, { ttl: "1h" });
   });
+  assert.equal(await db.bucket("seats").touch("a", { ttl: "2h" }), true);
   for (const sort of "abc") await db.bucket("jobs").put("mail", 1, { sort });
   await db.bucket("jobs").clearCells("mail", { to: "c" });
 

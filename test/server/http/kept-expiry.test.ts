@@ -1,4 +1,4 @@
-/** What a put with `ttl=keep` makes of its read, and the expiry of merged siblings, on a fake node. */
+/** What a put with `ttl=keep` makes of its read beside the previous release, and the expiry of merged siblings, on a fake node. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { failureBeforeSending, type ReadOutcome, type ReadRequest } from "../../../src/core/coordinator/requests.js";
@@ -16,7 +16,7 @@ function found(...expiries: (number | undefined)[]): ReadOutcome {
 /** The expiry that is written, or else the kind of the failure. The ttl of the bucket would end at 99. */
 function kept(answer: (request: ReadRequest) => ReadOutcome): unknown[] {
   const read: Edge["reads"]["read"] = (request, done) => done(answer(request));
-  const edge = { bucket: () => ({}), reads: { read } } as never;
+  const edge = { bucket: () => ({}), reads: { read }, node: { clusterVersion: { isCurrent: false } } } as never;
   const writes = [
     { ...ADDRESS, op: { kind: "put", ...CONTENT, expiresAtMs: 99 }, condition: { kind: "versions", versions: [] } },
   ] as const;

@@ -6,7 +6,7 @@ import { Problem } from "../../../src/api/problem.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { contextUpTo } from "../../../src/core/crdt/causal-context.js";
 import type { EditMap, Op } from "../../../src/core/crdt/operation.js";
-import { catchRefusal, opOf, type PostKind } from "../../../src/server/http/operations.js";
+import { type ChangeKind, catchRefusal, opOf } from "../../../src/server/http/operations.js";
 import { parseSentJson } from "../../../src/util/sent-json.js";
 import { ACTOR, type Answer, NOW_MS, type Sent, startEdge, type TestEdge } from "./harness.js";
 
@@ -29,7 +29,7 @@ function post(path: string, json: unknown, headers: Sent["headers"] = {}): Promi
 }
 
 /** The operation in a body, or the refusal. */
-function meant(kind: PostKind, json: string): unknown {
+function meant(kind: ChangeKind, json: string): unknown {
   const op = catchRefusal(() => opOf(kind, parseSentJson(json), "", LIMITS));
   return op instanceof Problem ? `${op.status} ${op.detail}` : op;
 }
@@ -115,7 +115,7 @@ test("a body that is no JSON object, or too large, is refused before the store i
     assert.match(got.json.detail as string, detail);
     assert.equal(got.json.mayHaveApplied, false);
   }
-  assert.match((await post(`${HOME}?ttl=1s`, { add: 1 })).json.detail as string, /a post takes consistency, timeout/);
+  assert.match((await post(`${HOME}?stamp=1`, { add: 1 })).json.detail as string, /a post takes consistency, timeout/);
   assert.equal(edge.store.writes.length, written);
   assert.equal(edge.server !== undefined && (await post(HOME, { add: 1 })).status, 200);
 });
@@ -238,7 +238,7 @@ test("any JSON is an operation, or is refused with the place of the mistake", ()
       fc.dictionary(names, tie("json"), { maxKeys: 4 }),
     ),
   }));
-  const kinds = fc.constantFrom<PostKind>("add", "edit-set", "edit-map");
+  const kinds = fc.constantFrom<ChangeKind>("add", "edit-set", "edit-map");
   fc.assert(
     fc.property(kinds, json, (kind, body) => {
       const op = catchRefusal(() => opOf(kind, body, "", LIMITS));

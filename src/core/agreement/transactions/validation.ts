@@ -96,7 +96,7 @@ function heldAtStart(end: ItemEnd, before: ItemEnd | undefined): boolean {
 }
 
 function namesOneVersion(condition: Condition): boolean {
-  return condition.kind === "unchanged" || (condition.kind === "versions" && condition.versions.length === 1);
+  return condition.kind === "unchanged" || ("versions" in condition && condition.versions.length === 1);
 }
 
 function versionIn(end: ItemEnd | undefined): Stamp {

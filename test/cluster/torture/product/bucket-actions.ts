@@ -101,7 +101,10 @@ export async function set(operator: Operator): Promise<void> {
   const { random, bucket } = operator;
   const { name, settings } = bucket;
   const isReset = settings.overrides !== undefined && happens(random, 0.3);
-  const isTtl = hasValues(kindOf(settings)) && happens(random, 0.8);
+  const kind = kindOf(settings);
+  // Counters, sets and maps get a ttl only here, because the earlier release could not read a file that gives them one.
+  const takesTtl = hasValues(kind) || (kind !== "redis" && !operator.site.script.isMixed);
+  const isTtl = takesTtl && happens(random, 0.8);
   const changes = isTtl ? { ttl: pick(random, [...TTLS, "none"]) } : { hedge: pick(random, ["never", "tied", "p99"]) };
   const ways: Order[] = [
     (doors) => doors.client("alterBucket", (db) => db.alterBucket(name, isReset ? { reset: "all" } : changes)),

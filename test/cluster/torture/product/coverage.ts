@@ -68,7 +68,19 @@ export const COVERAGE = {
   },
   command: {
     drawn: [
-      ...["get", "put", "delete", "clear", "add", "set add", "set remove", "map set", "map remove", "transact"],
+      ...[
+        "get",
+        "put",
+        "delete",
+        "clear",
+        "add",
+        "set add",
+        "set remove",
+        "map set",
+        "map remove",
+        "transact",
+        "touch",
+      ],
       ...["bucket create", "bucket set", "bucket clear", "bucket drop", "index create", "index drop", "config check"],
       ...["layout add", "layout remove", "layout replace", "layout commit", "token create", "token revoke"],
       ...["hints", "repair", "backup", "restore", "export", "import", "bucket rewind"],
@@ -95,7 +107,7 @@ export const COVERAGE = {
     drawn: [
       ...["get", "put", "delete", "create", "compareAndSet", "update", "add", "editSet", "editMap", "batch"],
       ...["transact", "transaction", "eachCell", "clearCells", "deleteAllCells", "eachKey", "index", "changes"],
-      ...["getMany", "session", "has", "field", "entries", "ready", "deleteAll"],
+      ...["getMany", "session", "has", "field", "entries", "ready", "touch", "deleteAll"],
       ...["createBucket", "alterBucket", "dropBucket", "createIndex", "dropIndex"],
     ],
     readOnly: `

@@ -119,6 +119,7 @@ export class Doors {
     const argv = [...name.split(" "), ...words, ...place, ...(name === "export" ? [] : ["--json"])];
     const answer = murmur(argv, input, { MURMUR_TOKEN: token }).then((ran) => {
       if (ran.code === 0 || (name === "get" && ANSWERS_OF_GET.includes(ran.code as number))) return ran;
+      if (name === "touch" && jsonOf(ran.stdout).found === false) return ran;
       if (name === "bucket rewind" && hasOnlyLeftRecords(jsonOf(ran.stdout))) return ran;
       const { code = `exit code ${ran.code}`, mayHaveApplied = true }: Problem = jsonOf(ran.stdout);
       throw errorOf({ code, mayHaveApplied, detail: ran.stderr.trim() || ran.stdout.trim() });

@@ -11,7 +11,10 @@ import { type Effect, type Entries, type Entry, effectsOf, NEVER, nowMs } from "
 
 export const LETTERS = { register: "r", row: "w", counter: "c", set: "s", map: "m" } as const;
 export type Shape = keyof typeof LETTERS;
-/** The letter of keys that are written once, and expire within the episode. */
+/**
+ * The letter of keys that are written once, and mostly expire within the episode. As a counter, such a key counts the
+ * number of its write. A set has it as its element, and a map as the field `id`.
+ */
 export const BRIEF = "t";
 /** Each increment of a counter adds another power of two, so the count tells which have been made, and how often. */
 export const COUNTER_BITS = 48;
@@ -74,9 +77,11 @@ export function entriesOf(items: readonly Item[]): Entries {
   const entries = new Map<string, Entry>();
   for (const item of items) {
     const { value, expiresAtMs } = plainOf(item);
+    // The keys of Redis' clients begin with the name of their bucket.
+    const isExtensible = /^[csm][^:]*$/.test(item.key);
     for (const [part, number] of partsOf(item, value)) {
       const slot = slotOf(item.key, part);
-      if (!(number < (entries.get(slot)?.value ?? 0))) entries.set(slot, { value: number, expiresAtMs });
+      if (!(number < (entries.get(slot)?.value ?? 0))) entries.set(slot, { value: number, expiresAtMs, isExtensible });
     }
   }
   return entries;

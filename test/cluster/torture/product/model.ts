@@ -23,12 +23,14 @@ export interface Entry {
   readonly value: number;
   /** `NEVER` if the value does not expire; undefined if the answer does not tell. */
   readonly expiresAtMs?: number | undefined;
+  /** Whether it is a part of a counter, a set or a map, whose other changes may extend its life. */
+  readonly isExtensible?: boolean;
 }
 
 /** What a read has found, by slot. */
 export type Entries = ReadonlyMap<string, Entry>;
 
-export interface Effect {
+export interface Effect extends Pick<Entry, "isExtensible"> {
   readonly scope: string;
   /** A delete has none. */
   readonly value?: number;
@@ -200,7 +202,8 @@ export class Model {
     const now = this.now();
     return this.ttlsOf(write).some((ttlMs) => {
       const earliestMs = write.beganMs + ttlMs - this.slackMs;
-      const latestMs = Math.min(write.endedMs, now) + ttlMs + Math.max(this.slackMs, write.delayMs ?? 0);
+      const lateMs = write.isExtensible ? NEVER : Math.max(this.slackMs, write.delayMs ?? 0);
+      const latestMs = Math.min(write.endedMs, now) + ttlMs + lateMs;
       if (entry === undefined) return earliestMs <= now;
       const { value, expiresAtMs = latestMs } = entry;
       return value === write.value && read.beganMs <= latestMs && earliestMs <= expiresAtMs && expiresAtMs <= latestMs;
@@ -223,8 +226,8 @@ export class Model {
 
 /** The writes, beginning at `atMs`, that give these entries again, with their expiry. */
 export function effectsOf(entries: Entries, atMs: number): Effect[] {
-  return [...entries].map(([scope, { value, expiresAtMs }]) => {
-    return { scope, value, ttlMs: expiresAtMs === undefined ? "any" : expiresAtMs - atMs };
+  return [...entries].map(([scope, { value, expiresAtMs, isExtensible = false }]) => {
+    return { scope, value, isExtensible, ttlMs: expiresAtMs === undefined ? "any" : expiresAtMs - atMs };
   });
 }
 

@@ -52,6 +52,11 @@ export interface Change extends Place {
   readonly part: string;
   /** The increment, or the value of the field. A removal has none. */
   readonly value: number | undefined;
+  readonly ttl?: string | undefined;
+}
+
+export interface Touch extends Place {
+  readonly ttl: string;
 }
 
 type Element = Omit<Change, "value">;
@@ -64,6 +69,8 @@ export interface Ways {
   readonly putAgreed?: readonly Way<Put>[];
   readonly transact?: readonly Way<readonly Put[]>[];
   readonly change?: readonly Way<Change>[];
+  /** A touch of an absent key counts as refused. A door with these ways also passes on the `ttl` of a change. */
+  readonly touch?: readonly Way<Touch>[];
   readonly remove: readonly Way<Place>[];
   readonly read: readonly Way<Place, Item[]>[];
   /** A get of a register, a cell or siblings, with the option `written`. */
@@ -104,9 +111,10 @@ function changeIn(
   bucket: Pick<Bucket, "add" | "editSet" | "editMap"> | SessionBucket,
   change: Change,
 ): Promise<unknown> {
-  const { key, shape, value } = change;
-  if (shape === "counter") return bucket.add(key, value as number);
-  return shape === "set" ? bucket.editSet(key, opOf(change) as object) : bucket.editMap(key, opOf(change) as object);
+  const { key, shape, value, ttl } = change;
+  if (shape === "counter") return bucket.add(key, value as number, { ttl });
+  const edit: object = opOf(change);
+  return shape === "set" ? bucket.editSet(key, edit, { ttl }) : bucket.editMap(key, edit, { ttl });
 }
 
 /** `found` says whether a set has the element, or is the value of the field. */
@@ -182,9 +190,13 @@ const CLIENT: Ways = {
       return doors.client(method, (db) => changeIn(db.bucket(change.bucket, levelsOf(change)), change));
     },
     (doors, change) => {
-      const write = { ...placeOf(change), op: opOf(change), idempotencyKey: true as const };
+      const write = { ...placeOf(change), op: opOf(change), ttl: change.ttl, idempotencyKey: true as const };
       return doors.client("batch", (db) => db.batch({ writes: [write] }, levelsOf(change)).then(expectWritten));
     },
+  ],
+  touch: [
+    (doors, { bucket, key, sort, ttl, consistency }) =>
+      doors.client("touch", (db) => db.bucket(bucket).touch(key, { sort, ttl, consistency }).then(expectMet)),
   ],
   remove: [
     (doors, { bucket, key, sort, consistency }) =>
@@ -245,6 +257,10 @@ const SESSION: Ways = {
       inSession(doors, put, (bucket) => bucket.put(put.key, documentOf(put.id), { sort: put.sort, ttl: put.ttl })),
   ],
   change: [(doors, change) => inSession(doors, change, (bucket) => changeIn(bucket, change))],
+  touch: [
+    async (doors, touch) =>
+      expectMet(await inSession(doors, touch, (bucket) => bucket.touch(touch.key, { ttl: touch.ttl }))),
+  ],
   remove: [(doors, place) => inSession(doors, place, (bucket) => bucket.delete(place.key, { sort: place.sort }))],
   read: [
     async (doors, place) => {
@@ -299,9 +315,15 @@ const HTTP: Ways = {
     (doors, change) =>
       doors.http(`POST ${KEY}`, {
         path: [change.bucket, change.key],
-        query: { w: change.consistency },
+        query: { w: change.consistency, ttl: change.ttl },
         body: opOf(change),
       }),
+  ],
+  touch: [
+    async (doors, { bucket, key, sort, ttl, consistency }) => {
+      const parts = { path: [bucket, key], query: { sort, ttl, consistency }, body: { touch: true } };
+      expectMet((await doors.http<{ value: boolean }>(`POST ${KEY}`, parts)).value);
+    },
   ],
   remove: [
     (doors, { bucket, key, sort, consistency }) =>
@@ -349,12 +371,17 @@ const COMMAND: Ways = {
   change: [
     (doors, change) => {
       const { shape, part, value } = change;
-      if (shape === "counter") return doors.command("add", wordsOf(change, `${value}`));
+      const ttl = optionsOf({ ttl: change.ttl });
+      if (shape === "counter") return doors.command("add", wordsOf(change, `${value}`, ...ttl));
       if (value === undefined)
-        return doors.command(shape === "set" ? "set remove" : "map remove", wordsOf(change, part));
-      if (shape === "set") return doors.command("set add", wordsOf(change, part));
-      return doors.command("map set", wordsOf(change, `${part}=${value}`));
+        return doors.command(shape === "set" ? "set remove" : "map remove", wordsOf(change, part, ...ttl));
+      if (shape === "set") return doors.command("set add", wordsOf(change, part, ...ttl));
+      return doors.command("map set", wordsOf(change, `${part}=${value}`, ...ttl));
     },
+  ],
+  touch: [
+    async (doors, touch) =>
+      expectMet(JSON.parse((await doors.command("touch", wordsOf(touch, "--ttl", touch.ttl))).stdout).found),
   ],
   remove: [(doors, place) => doors.command("delete", wordsOf(place))],
   read: [

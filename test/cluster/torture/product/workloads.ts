@@ -73,6 +73,8 @@ const REPEATED: readonly BucketKind[] = ["register", "row"];
 const PARTS = ["a", "b", "c", "d"];
 const BRIEF_TTL = "3s";
 const SHARES = { read: 0.3, remove: 0.12, transact: 0.35, wholeRow: 0.3, element: 0.6, ownTtl: 0.3, brief: 0.05 };
+/** Of the writes in buckets that have a touch, these shares go to a key of their own, and only touch a shared key. */
+const LIFE_SHARES = { ownKey: 0.15, touch: 0.05 };
 /** This share of the gets of registers, cells and siblings asks when each value was written. */
 const WRITTEN_SHARE = 0.2;
 /** This share of the client's turns lists a whole bucket with its values, in pages of one of these sizes. */
@@ -342,10 +344,34 @@ export class Workloads {
     if (mayRead && happens(random, SHARES.read)) return this.read(turn, shape, place);
 
     const kind = kindOf(bucket.settings);
+    if (turn.ownKey === undefined && hasTouch(turn)) {
+      if (happens(random, LIFE_SHARES.ownKey)) return this.writeAndExtend(turn, shape, place);
+      if (!isAgreed(bucket) && happens(random, LIFE_SHARES.touch))
+        return this.apply(turn, waysOf(workload).touch ?? [], { ...place, ttl: pick(random, TTLS) }, []);
+    }
+
     const isRemoval = happens(random, SHARES.remove);
     const mayBeWeak = number < WEAK_KEYS && (!isRemoval || WEAKLY_REMOVED.includes(kind));
     await this.write(turn, shape, { ...place, consistency: writeLevelOf(turn, mayBeWeak) }, isRemoval);
     if (farDoors !== undefined) await this.read({ ...turn, doors: farDoors }, shape, place);
+  }
+
+  /** Writes a new key that expires, and may touch it. Nobody else extends it, so the model knows its exact expiry. */
+  private async writeAndExtend(turn: Turn, shape: Shape, drawn: Place): Promise<void> {
+    const { workload, bucket, random } = turn;
+    const { put, change = [], touch = [] } = waysOf(workload);
+    const id = this.site.nextId();
+    const place = { ...drawn, key: BRIEF + id, consistency: "QUORUM" } as const;
+    const effectsFor = (ttl: string) => [[bucket, effectOf({ ...place, id, ttlMs: msOf(ttl) })] as const];
+    const brief = { ...place, ttl: BRIEF_TTL };
+    const part = shape === "map" ? "id" : `${id}`;
+    if (shape === "register") await this.apply(turn, put, { ...brief, id }, effectsFor(BRIEF_TTL));
+    else await this.apply(turn, change, { ...brief, shape, part, value: id }, effectsFor(BRIEF_TTL));
+    if (happens(random, 0.3)) return;
+
+    const ttl = pick(random, TTLS);
+    await this.apply(turn, touch, { ...place, ttl }, effectsFor(ttl));
+    await this.read({ ...turn, doors: turn.farDoors ?? turn.doors }, "register", place);
   }
 
   private async walk(turn: Turn): Promise<void> {
@@ -405,18 +431,21 @@ export class Workloads {
     if (isRemoval && !(hasParts && happens(random, 0.7))) {
       return this.apply(turn, remove, place, [[bucket, { scope: slotOf(key, sort) }]]);
     }
+    const namesTtl = hasTouch(turn) && !key.endsWith("kept") && (hasParts || shape === "counter");
+    const ttl = namesTtl && happens(random, SHARES.ownTtl) ? pick(random, TTLS) : undefined;
+    const life = { ttlMs: ttl === undefined ? "any" : msOf(ttl), isExtensible: true } as const;
     if (shape === "counter") {
       const count = this.increments.get(bucket.name) ?? 0;
       this.increments.set(bucket.name, count + 1);
       const bit = count % COUNTER_BITS;
-      const effect = { scope: slotOf(key, `${bit}`), value: PRESENT, ttlMs: "any" } as const;
-      return this.apply(turn, change, { ...place, shape, part: `${bit}`, value: 2 ** bit }, [[bucket, effect]]);
+      const effect = { scope: slotOf(key, `${bit}`), value: PRESENT, ...life };
+      return this.apply(turn, change, { ...place, shape, part: `${bit}`, value: 2 ** bit, ttl }, [[bucket, effect]]);
     }
     if (hasParts) {
       const part = pick(random, PARTS);
       const value = isRemoval ? undefined : shape === "set" ? PRESENT : this.site.nextId();
-      const effect = { scope: slotOf(key, part), ...(value !== undefined && { value }), ttlMs: "any" } as const;
-      return this.apply(turn, change, { ...place, shape, part: storedNameOf(part), value }, [[bucket, effect]]);
+      const effect = { scope: slotOf(key, part), ...(value !== undefined && { value }), ...life };
+      return this.apply(turn, change, { ...place, shape, part: storedNameOf(part), value, ttl }, [[bucket, effect]]);
     }
     const first = this.putOf(turn, place);
     const partners = this.partnersOf(turn);
@@ -443,7 +472,7 @@ export class Workloads {
     const shown = effects.map(([{ name }, { scope, value }]) => `${name} ${scope}${value ?? " (delete)"}`).join(", ");
     this.site.note(`${doors.who} writes ${shown} at ${level ?? "its default"}`);
     const sent = pick(random, ways)(doors, wish);
-    await Promise.all(effects.map(([{ model }, effect]) => model.write([effect], () => sent, terms)));
+    await Promise.all([...effects.map(([{ model }, effect]) => model.write([effect], () => sent, terms)), sent]);
     this.site.tally.count(`${workload} writes at ${terms.strength}`);
     this.site.note(`${doors.who} has written ${shown}`);
   }
@@ -484,6 +513,11 @@ function ignoreFailure(error: unknown): void {
 
 function waysOf(workload: Workload): Ways {
   return WAYS[workload as DataWorkload];
+}
+
+function hasTouch({ workload, bucket }: Turn): boolean {
+  const isOfKind = ["agreed", "counter", "set", "map"].includes(kindOf(bucket.settings));
+  return isOfKind && waysOf(workload).touch !== undefined;
 }
 
 function readLevelOf({ bucket, random, visitor }: Turn): Level | undefined {

@@ -20,7 +20,13 @@ function commits(...steps: [TransactionPhase, number][]): boolean {
   let cell = UNTOUCHED;
   for (const [step, timeUs] of steps) {
     const version = at(timeUs, 1n);
-    const request = { ...READING, storageKey, version, ...(step === DECIDE && { op, id: changeIdOf("call", op) }) };
+    const request = {
+      ...READING,
+      op: undefined,
+      storageKey,
+      version,
+      ...(step === DECIDE && { op, id: changeIdOf("call", op) }),
+    };
     const judged = judgePhase(cell, request, step, { ballot: version, nowMs: 0, limits: DEFAULT_LIMITS });
     if (judged.kind === "next") cell = judged.state;
   }
