@@ -124,7 +124,7 @@ export class RedisClients {
     const { checks, violations, losses, say } = this.host;
     const [content] = outcome.view.contents;
     const value = content && valueIn(content);
-    const read = this.readOf(level, begunMs);
+    const read = slidingReadOf(this.host, level, begunMs, TIMEOUT_MS);
     const [due, possible] = [dueWrites(key.writes, read), possibleWrites(key.writes, read)];
     const count = countOf(value);
     say(`${name}: ${count}`);
@@ -147,17 +147,18 @@ export class RedisClients {
       );
     }
   }
+}
 
-  private readOf(level: Level, begunMs: number): SlidingRead {
-    const { cluster, clocks, ownership } = this.host;
-    const endedMs = cluster.clock.wallMs();
-    const offMs = Math.max(clocks.offMs(0), clocks.latestStampMs(endedMs) - endedMs);
-    // A write that is late by its timeout may replace a later deadline. A clock beyond the limit must not be trusted.
-    const earlyMs = TIMEOUT_MS + Math.min(offMs, skewMsMax(cluster.config.limits));
-    // While keys move, a read at ALL need not meet a replica that took a write alone.
-    const isFromAll = level === "ALL" && cluster.topology.step === 0 && !ownership.isNumberOpen;
-    return { begunMs, endedMs, isFromAll, earlyMs, lateMs: TIMEOUT_MS + offMs };
-  }
+/** A read that has begun at `begunMs` and ends now, of a key whose writes have this timeout. */
+export function slidingReadOf(host: ClientHost, level: Level, begunMs: number, timeoutMs: number): SlidingRead {
+  const { cluster, clocks, ownership } = host;
+  const endedMs = cluster.clock.wallMs();
+  const offMs = Math.max(clocks.offMs(0), clocks.latestStampMs(endedMs) - endedMs);
+  // A write that is late by its timeout may replace a later deadline. A clock beyond the limit must not be trusted.
+  const earlyMs = timeoutMs + Math.min(offMs, skewMsMax(cluster.config.limits));
+  // While keys move, a read at ALL need not meet a replica that took a write alone.
+  const isFromAll = level === "ALL" && cluster.topology.step === 0 && !ownership.isNumberOpen;
+  return { begunMs, endedMs, isFromAll, earlyMs, lateMs: timeoutMs + offMs };
 }
 
 function editOf(type: ValueType, name: string): Edit {

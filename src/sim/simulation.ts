@@ -24,6 +24,7 @@ import { RowChecker } from "./checkers/row-checker.js";
 import { type ClientHost, keepBeginning } from "./client-host.js";
 import { ConversionClients } from "./conversion-clients.js";
 import { DropClients, dropBuckets } from "./drop-clients.js";
+import { EXPIRING_BUCKETS, ExpiringClients } from "./expiring-clients.js";
 import { Faults } from "./faults.js";
 import { type FeedReader, startFeedReaders } from "./feed-reader.js";
 import { IndexClients, indexedBuckets } from "./index-clients.js";
@@ -119,6 +120,7 @@ class Simulation {
   private conversionClients: ConversionClients | undefined;
   private sessionClients: SessionClients | undefined;
   private redisClients: RedisClients | undefined;
+  private expiringClients: ExpiringClients | undefined;
   private feedReaders: readonly FeedReader[] = [];
   private areClientsStopped = false;
   /** Virtual time that the final checks took; it does not count as time that the cluster needed. */
@@ -260,6 +262,11 @@ class Simulation {
       this.redisClients = new RedisClients(host);
       keepBeginning(host, shape.redisGapMs, (node) => this.redisClients?.act(node));
     }
+    if (shape.expiringGapMs !== undefined) {
+      const host = this.hostFor("expiring");
+      this.expiringClients = new ExpiringClients(host);
+      keepBeginning(host, shape.expiringGapMs, (node) => this.expiringClients?.act(node));
+    }
   }
 
   private hostFor(clients: string): ClientHost {
@@ -373,7 +380,7 @@ class Simulation {
             this.modelledKeys.size +
             (this.indexClients?.keys.length ?? 0) +
             (this.sessionClients?.keys.length ?? 0) +
-            (this.redisClients?.keys.length ?? 0) +
+            ((this.redisClients ?? this.expiringClients)?.keys.length ?? 0) +
             (this.agreedClients?.keys.length ?? 0),
         )
       : 0;
@@ -475,7 +482,7 @@ class Simulation {
     }
     this.indexClients?.readAll();
     failure = this.sessionClients?.readAll() ?? failure;
-    failure = this.redisClients?.readAll() ?? failure;
+    failure = (this.redisClients ?? this.expiringClients)?.readAll() ?? failure;
     this.dropClients?.readAll(this.faults.harmed.size > 0 || this.faults.counts.has("damage"));
     this.agreedClients?.readAll(LAST_TIMEOUT_MS);
     this.conversionClients?.readAll("ALL");
@@ -531,6 +538,7 @@ function clusterOf(
       ...(shape.conversionGapMs !== undefined && { [CONVERTED_BUCKET]: { feed: false } }),
       ...(shape.sessionGapMs !== undefined && SESSION_BUCKETS),
       ...(shape.redisGapMs !== undefined && REDIS_BUCKETS),
+      ...(shape.expiringGapMs !== undefined && EXPIRING_BUCKETS),
     },
     types: [
       ...(shape.hasAgreedCell === true ? [AGREED_BUCKET] : []),

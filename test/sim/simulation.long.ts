@@ -7,7 +7,7 @@ import { PROBES } from "../../src/sim/probes.js";
 import { drawScript } from "../../src/sim/script/draw.js";
 import { FIRST_KEY } from "../../src/sim/script/draw-changes.js";
 import { CONVERSION_SEEDS_FROM, LAYOUT_SEEDS_FROM } from "../../src/sim/script/draw-layouts.js";
-import { REDIS_SEEDS_FROM } from "../../src/sim/script/draw-redis.js";
+import { EXPIRING_SEEDS_FROM, REDIS_SEEDS_FROM } from "../../src/sim/script/draw-redis.js";
 import type { Script, ScriptStep } from "../../src/sim/script/script.js";
 import { type RunResult, simulate } from "../../src/sim/simulation.js";
 import { murmur } from "../cli/harness.js";
@@ -17,6 +17,7 @@ const FIRST_SEEDS = [1, LAYOUT_SEEDS_FROM];
 const SEEDS_IN_A_ROW = SEEDS / FIRST_SEEDS.length;
 const CONVERSION_SEEDS = 6;
 const REDIS_SEEDS = 6;
+const EXPIRING_SEEDS = 6;
 const REPEATED_EVERY = 10;
 /** Probes that these seeds need not hit. */
 const RARE: readonly string[] = ["less important work was shed"];
@@ -73,6 +74,7 @@ test(`${SEEDS} seeds pass, make every check and hit every probe, and every tenth
   for (const first of FIRST_SEEDS) runs.push(...(await runsOf(first, SEEDS_IN_A_ROW)));
   runs.push(...(await runsOf(CONVERSION_SEEDS_FROM, CONVERSION_SEEDS)));
   runs.push(...(await runsOf(REDIS_SEEDS_FROM, REDIS_SEEDS)));
+  runs.push(...(await runsOf(EXPIRING_SEEDS_FROM, EXPIRING_SEEDS)));
 
   const checks = new Checks();
   for (const run of runs) checks.add(run.checks);

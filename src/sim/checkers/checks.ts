@@ -34,6 +34,8 @@ export const CHECKS = {
   wholeEdit: "maps: an edit is seen whole",
   redisKept: "Redis keys: a write stays until its deadline",
   redisExpired: "Redis keys: an expired write stays away",
+  expiringKept: "counters, sets and maps: a change stays until its deadline",
+  expiringGone: "counters, sets and maps: an expired change stays away, and a replay extends nothing",
   sessionReads: "sessions: an answer has all that the session has read or written",
   sessionWrites: "sessions: a write comes after all that the session has seen",
   sessionResets: "sessions: there is no reset while an owner has the state",

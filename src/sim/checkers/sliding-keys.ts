@@ -1,5 +1,5 @@
 /**
- * The model of a merged Redis key with a sliding expiry: each write adds one to it, and sets a new deadline.
+ * The model of a key with a sliding expiry: each write adds one to it, and sets a new deadline.
  *
  * A write stays until its own deadline at least, whatever a replica has missed or its clock has shown. It is gone once
  * a deadline has passed before which no later write began. All times are true times, in milliseconds since 1970.

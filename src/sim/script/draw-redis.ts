@@ -8,6 +8,8 @@ import { CLOCK_JUMP, drawKind, type FaultAt, ISOLATED_NODE, linksAround, stepsOf
 import type { Script, ScriptStep } from "./script.js";
 
 export const REDIS_SEEDS_FROM = 3_000_000;
+/** From this seed on, the runs have counters, sets and maps that expire (expiring-clients.ts) in place of Redis keys. */
+export const EXPIRING_SEEDS_FROM = 4_000_000;
 
 /** The mean time between two calls, in which a key with the shortest expiry mostly stays alive. */
 const GAP_MS = 30;
@@ -31,7 +33,7 @@ export function withRedisKeys(random: Random, script: Script, durationMs: number
   const others = script.steps.filter((step) => !isHeal(step));
   return {
     ...script,
-    shape: { ...shape, redisGapMs: GAP_MS },
+    shape: { ...shape, [script.seed >= EXPIRING_SEEDS_FROM ? "expiringGapMs" : "redisGapMs"]: GAP_MS },
     swarm: [...new Set([...swarm, ISOLATED_NODE, ...jumps.swarm])],
     steps: others.concat(stepsOf(cuts, ISOLATED_NODE), jumps.faults).sort((a, b) => a.atMs - b.atMs),
   };

@@ -332,7 +332,7 @@ function withNight(random: Random, script: Script): Script {
   const { shape, swarm, steps } = script;
   const isPossible =
     !collectsWithinSeconds(shape) &&
-    shape.redisGapMs === undefined &&
+    (shape.redisGapMs ?? shape.expiringGapMs) === undefined &&
     shape.nodes <= NIGHT_NODES_MAX &&
     !SHORT_KINDS.some((kind) => swarm.includes(kind));
   if (!happens(random, NIGHT_CHANCE) || !isPossible || steps.length === 0) return script;

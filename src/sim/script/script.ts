@@ -42,6 +42,8 @@ export interface Shape {
   readonly sessionGapMs?: number;
   /** The mean time between the calls of redis-clients.ts, in runs with merged Redis keys. */
   readonly redisGapMs?: number;
+  /** The same for expiring-clients.ts. */
+  readonly expiringGapMs?: number;
   /** Set if all buckets have feeds, which readers follow (feed-reader.ts). */
   readonly feeds?: FeedReading;
   /** Set if clients read single elements of sets and maps. */

@@ -1,10 +1,13 @@
-/** Defects in the expiry of merged Redis keys. */
+/** Defects in the expiry of merged Redis keys, and of counters, sets and maps. */
 import { REDIS_SEEDS_FROM } from "../../../src/sim/script/draw-redis.js";
 import type { Mutant } from "./mutant.js";
 
 const REDIS = "core/crdt/redis/redis.js";
 const SURPLUS = "core/crdt/lives/surplus.js";
 const ENDS = "core/repair/collection/expired-lives.js";
+const CHANGE = "core/crdt/lives/life-change.js";
+const RULES = "core/crdt/lives/with-lives.test";
+const CLUSTERS = "core/coordinator/expiring-types.test";
 
 export const LIFE_MUTANTS: readonly Mutant[] = [
   {
@@ -33,5 +36,113 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
     defect: "an expired life is ended although a replica can still extend it",
     edits: [{ file: ENDS, find: "upToUs = Math.min(upToUs, ", replace: "Math.min(upToUs, " }],
     killedBy: ["core/repair/expired-lives.test", "can still extend"],
+  },
+  {
+    name: "change-deletes-expired-life",
+    defect: "a change of a counter deletes the lives that its replica finds expired",
+    edits: [{ file: CHANGE, find: "surplus.includes(lifetime)", replace: "true" }],
+    killedBy: [RULES, "has missed an extension erases nothing"],
+  },
+  {
+    name: "lives-share-an-actor",
+    defect: "a replica has one actor in all lives, so that lives which overlap do not add up",
+    edits: [{ file: "core/crdt/lives/aliases.js", find: "firstUs % HALF_MAX", replace: "0" }],
+    killedBy: [RULES, "has missed an extension erases nothing"],
+  },
+  {
+    name: "later-deadline-wins",
+    defect: "a change replaces the deadline of a counter, and may shorten its life",
+    edits: [{ file: CHANGE, find: "Math.max(this.present.deadlineMs, ", replace: "Math.max(0, " }],
+    killedBy: [RULES, "the deadline only rises"],
+  },
+  {
+    name: "deleted-deadline-stays",
+    defect: "a key that is created after a delete inherits the old deadline",
+    edits: [{ file: CHANGE, find: "Math.max(this.present.deadlineMs, ", replace: "Math.max(life.reachMs, " }],
+    killedBy: [RULES, "a delete ends the deadline"],
+  },
+  {
+    name: "expired-life-escapes-delete",
+    defect: "a delete spares an expired life, which an extension then brings back",
+    edits: [{ file: CHANGE, find: "this.changedLife(each, false)", replace: "each" }],
+    killedBy: [RULES, "also removes an expired life"],
+  },
+  {
+    name: "permanent-key-takes-expiry",
+    defect: "an expiry for a permanent counter is accepted, and ignored",
+    edits: [{ file: CHANGE, find: "!expiry.isDefault", replace: "false" }],
+    killedBy: [RULES, "a permanent key refuses"],
+  },
+  {
+    name: "passed-deadline-creates",
+    defect: "a change whose deadline has passed creates its key",
+    edits: [{ file: CHANGE, find: "expiry.atMs <= this.nowMs", replace: "false" }],
+    killedBy: [CLUSTERS, "store nothing for an absent key"],
+  },
+  {
+    name: "counter-lives-pile-up",
+    defect: "a counter keeps all expired lives while a replica is down",
+    edits: [{ file: CHANGE, find: "surplus.includes(lifetime)", replace: "false" }],
+    killedBy: [RULES, "lives do not pile up"],
+  },
+  {
+    name: "replay-revives-counter",
+    defect: "an expired counter is collected with its idempotency keys, so that a replay revives it",
+    edits: [
+      {
+        file: "core/crdt/idempotency/idempotency.js",
+        find: "isDead: (state, nowMs) => idsOf(state).count === 0 &&",
+        replace: "isDead: (state, nowMs) =>",
+      },
+    ],
+    killedBy: [RULES, "a replay neither extends"],
+  },
+  {
+    name: "deadline-in-fingerprint",
+    defect: "a retry with a later deadline counts as another operation",
+    edits: [
+      {
+        file: "core/coordinator/update.js",
+        find: "writeOp(writer, op.kind",
+        replace: "writeOp(writer.varint(op.expiry?.atMs ?? 0), op.kind",
+      },
+    ],
+    killedBy: [CLUSTERS, "a retry with a later deadline"],
+  },
+  {
+    name: "stale-replica-judges-expiry",
+    defect: "at QUORUM a replica that has missed an extension begins a new life",
+    edits: [
+      {
+        file: "core/coordinator/update.js",
+        find: "this.readFirst(this.deps.latticeOf(this.request.bucket), change);",
+        replace: "this.askNext({ ...change, hasRead: true });",
+      },
+    ],
+    killedBy: [CLUSTERS, "judges by the majority"],
+  },
+  {
+    name: "sum-takes-first-deadline",
+    defect: "summed increments get the deadline of the first one",
+    edits: [
+      {
+        file: "core/coordinator/batching/coalesced-increments.js",
+        find: "latestExpiryOf(increments) }",
+        replace: "request.op.expiry }",
+      },
+    ],
+    killedBy: [CLUSTERS, "keep the latest deadline"],
+  },
+  {
+    name: "expiry-beside-previous-release",
+    defect: "a counter gets an expiry while a member runs the previous release",
+    edits: [{ file: "core/coordinator/expiry-gate.js", find: "deps.clusterVersion.isCurrent", replace: "true" }],
+    killedBy: [CLUSTERS, "runs the previous release"],
+  },
+  {
+    name: "hint-without-new-format",
+    defect: "a store with an expiring counter in a hint keeps the format of the previous release",
+    edits: [{ file: "core/replica/derived.js", find: "hasLives(value, HINT_STATE_OFFSET)", replace: "false" }],
+    killedBy: [CLUSTERS, "first expiring record or hint"],
   },
 ];

@@ -9,11 +9,13 @@
 
 import { equalBytes, NO_BYTES } from "../../../util/bytes.js";
 import { each } from "../../../util/each.js";
+import { DIGEST_BYTES } from "../../../util/hash.js";
+import { hasLives } from "../../crdt/idempotency/idempotency.js";
 import type { Write } from "../../ports.js";
 import { isPageKey } from "../../replica/agreement/page-records.js";
 import { unlessDamaged } from "../../replica/damage.js";
 import { entriesGoneAfterMs } from "../../replica/entry-age.js";
-import { digestOfRecord } from "../../replica/storage-keys.js";
+import { bucketIn, digestOfRecord } from "../../replica/storage-keys.js";
 import type { Tombstones } from "../../replica/tombstones.js";
 import type { LayoutHistory } from "../../ring/topology.js";
 import type { Collectable } from "../../rpc/messages.js";
@@ -67,6 +69,8 @@ export class Votes {
       const collectable = unlessDamaged(() => tombstones.collectable(storageKey, record, undefined), undefined);
       if (collectable !== undefined) {
         candidates.push({ ...collectable, replicas, stripped: strippedOf(this.deps, collectable, record) });
+        // A busy key may have ids to forget each time, and its due time would then never be that of its lives.
+        if (collectable.upToUs > 0 && this.hasExpiredLives(storageKey, record)) living.push(storageKey);
         continue;
       }
       const due = schedule.dueOf(storageKey, record);
@@ -107,6 +111,13 @@ export class Votes {
         onDone({ batches: [...batches, failed(batch, held)], writes: [], heldRecords: held.length }),
       );
     });
+  }
+
+  /** Only for a record whose checksum is verified. */
+  private hasExpiredLives(storageKey: Uint8Array, record: Uint8Array): boolean {
+    if (!hasLives(record, DIGEST_BYTES)) return false;
+    const { lives, decode } = this.deps.latticeOf(bucketIn(storageKey));
+    return (lives?.startsUs(decode(record.subarray(DIGEST_BYTES))).length ?? 0) > 1;
   }
 
   /** A write that is not durable yet may share the entry that is deleted now, so it needs another one. */
