@@ -81,7 +81,7 @@ export function presentAt<Inner>(inner: InnerLattice<Inner>, state: Expiring<Inn
     (nowMs > 0 ? endMsOf(lifetime) > nowMs : !isPermanent && index === lifetimes.length - 1);
   const first = lifetimes.findIndex(isPresent);
   const present = first < 0 ? [] : lifetimes.splice(first);
-  const lives = present.flatMap((lifetime) => lifetime.lives);
+  const lives = first < 0 ? [] : state.lives.slice(lifetimes.reduce((count, each) => count + each.lives.length, 0));
   const value = mergedValue(inner, state.lasting, lives);
   const hasValue = lives.some(({ isPartial }) => isPartial) || hasValueIn(inner, value);
   const deadlineMs = isPermanent ? NEVER_MS : Math.max(0, ...present.map((lifetime) => lifetime.deadlineMs));

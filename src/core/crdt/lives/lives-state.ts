@@ -220,9 +220,10 @@ export function decodeExpiring<Inner>(
     const lastUs = firstUs + reader.varint();
     if (firstUs <= (lives.at(-1)?.lastUs ?? -1) || !Number.isSafeInteger(lastUs))
       throw new MalformedBytes("lives out of order");
-    const times = { firstUs, lastUs, bornMs: reader.varint(), reachMs: reader.varint() };
-    const deadlines = readDeadlines(reader, times, context);
-    lives.push({ ...times, deadlines, inner: inner.decode(readPart(reader)) });
+    const bornMs = reader.varint();
+    const reachMs = reader.varint();
+    const deadlines = readDeadlines(reader, { firstUs, lastUs, reachMs }, context);
+    lives.push({ firstUs, lastUs, bornMs, reachMs, deadlines, inner: inner.decode(readPart(reader)) });
   }
   return new Expiring(context, lasting, lives);
 }
