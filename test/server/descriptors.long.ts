@@ -6,7 +6,8 @@ import { connect, type Socket } from "node:net";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { connectionsWithin } from "../../src/server/system/file-descriptors.js";
-import { Deadline } from "../eventually.js";
+import { murmur } from "../cli/harness.js";
+import { Deadline, eventually } from "../eventually.js";
 import { MAIN_FILE, ProcessCluster } from "../process-cluster.js";
 
 const FILES = 400;
@@ -47,6 +48,37 @@ test("a node with very many idle connections can still run a checkpoint", async 
       socket.on("error", () => {});
     }
     for (let index = 1; index <= 30; index++) assert.equal((await put(index)).status, 204);
+  } finally {
+    for (const socket of idle) socket.destroy();
+    child.kill("SIGKILL");
+    await ended;
+    await cluster.close();
+  }
+});
+
+test("commands go on beside a node without a free connection, and its log names the cause", async (context) => {
+  if (process.platform !== "linux") return context.skip("only Linux tells a process what it may open");
+  const cluster = await ProcessCluster.create({ nodes: 2, lines: ["limits: { headersDeadlineMs: 60000 }"] });
+  const argv = [MAIN_FILE, "node", "n1", "--config", cluster.file, "--json"];
+  const child = spawn("sh", ["-c", 'ulimit -n 256; exec "$0" "$@"', process.execPath, ...argv]);
+  const ended = once(child, "close");
+  let log = "";
+  child.stderr.on("data", (text) => (log += text));
+  const idle: Socket[] = [];
+  const run = (...words: string[]) => murmur([...words, "--config", cluster.file]);
+  try {
+    await Promise.all([cluster.start("n2"), once(createInterface({ input: child.stdout }), "line")]);
+    const { port, hostname } = new URL(cluster.url("n1"));
+    for (let count = 0; count < 128; count++) {
+      idle.push(connect(Number(port), hostname).on("error", () => {}));
+      await once(idle.at(-1) as Socket, "connect");
+    }
+
+    assert.match((await run("status")).stdout, /^n1 is out of connections \(128 are open.*2 of 2 nodes up/s);
+    const { stderr } = await murmur(["get", "users", "ada", "--node", cluster.url("n1")]);
+    assert.match(stderr, /128 connections are open \(ulimit -n\), so n1 takes no more/);
+    await eventually(() => /connections are refused: .* raise the limit on open files/.test(log));
+    assert.match(log, /allows only 128 connections of clients, not 10000/);
   } finally {
     for (const socket of idle) socket.destroy();
     child.kill("SIGKILL");

@@ -12,11 +12,12 @@ import { LIMITS } from "../../core/config/limits.js";
 import { ROW } from "../../core/crdt/registry.js";
 import { PLACEMENTS_MAX } from "../../core/ring/layout.js";
 import { replicationText } from "../../core/ring/ring.js";
-import { foreignSetting } from "../../util/foreign-settings.js";
+import { foreignSetting, SEE_COMPARISON } from "../../util/foreign-settings.js";
 import { isLoopback } from "../../util/network.js";
 import { parseDurationMs } from "../../util/text.js";
 import type { Path } from "./cluster-file.js";
 import { type BucketShape, type ClusterShape, didYouMean, type LevelWritten, NAME, NAME_EXPECTED } from "./schema.js";
+import { MERGE_KEY, MERGE_KEY_REFUSAL } from "./unknown-keys.js";
 
 /** A value of which any part may be missing. */
 export type Draft<Type> = Type extends readonly (infer Item)[]
@@ -56,7 +57,8 @@ export function checkRules(cluster: ClusterDraft, refusals: Refusals): void {
   checkLevels(cluster, undefined, ["consistency"], refuse);
   for (const name of Object.keys(cluster.buckets ?? {})) {
     if (NAME.test(name)) continue;
-    refusals.refuseKey(["buckets", name], `expected a bucket name of ${NAME_EXPECTED}, found "${name}"`);
+    const sentence = `expected a bucket name of ${NAME_EXPECTED}, found "${name}"`;
+    refusals.refuseKey(["buckets", name], name === MERGE_KEY ? MERGE_KEY_REFUSAL : sentence);
   }
   checkFeatures(cluster, refusals);
   const buckets: [Path, BucketDraft | null | undefined][] = [
@@ -170,7 +172,7 @@ function checkReplication(
     const size = sizes.get(datacenter);
     if (size === undefined) {
       const names = [...sizes.keys()];
-      const nearest = quorumKeyRemedy(datacenter, replicas) ?? didYouMean(datacenter, names);
+      const nearest = quorumKeyRemedy(datacenter) ?? didYouMean(datacenter, names);
       const remedy = nearest === undefined ? "" : `; ${nearest}`;
       refuse(
         [...path, datacenter],
@@ -391,10 +393,9 @@ function checkLimits(limits: LimitsDraft, refuse: Refuse): void {
 }
 
 /** The remedy for N, R or W in the map of a replication, whose keys are datacenters. */
-function quorumKeyRemedy(key: string, count: number): string | undefined {
+function quorumKeyRemedy(key: string): string | undefined {
   const ours = foreignSetting(key)?.ours;
-  if (ours === "replication") return `write replication: ${count}`;
-  return ours === "read" || ours === "write"
-    ? `write consistency: { ${ours}: ${count} } beside replication`
-    : undefined;
+  if (ours === "replication") return `write the number directly after replication; ${SEE_COMPARISON}`;
+  const isLevel = ours === "read" || ours === "write";
+  return isLevel ? `did you mean ${ours} under consistency, beside replication? ${SEE_COMPARISON}` : undefined;
 }

@@ -73,6 +73,7 @@ test("a merge key is to be written out, because its removal would lose settings"
   for (const line of [
     "buckets: { a: &common { ttl: 1h }, b: { <<: *common, feed: true } }",
     "limits: { <<: { valueBytesMax: 1000 } }",
+    "buckets: { <<: { a: { ttl: 1h } } }",
     "<<: { partitions: 8 }",
   ]) {
     assert.match(sentenceOf(line), /merge keys are not supported: write out the settings/, line);
@@ -93,8 +94,8 @@ test("another store's form of a value points to ours", () => {
   assertRemedies([
     ["replication: { class: SimpleStrategy, replication_factor: 1 }", "it needs no class: write replication: 1"],
     ["replication: { class: NetworkTopologyStrategy, dc1: 1 }", "it needs no class: write replication: { dc1: 1 }"],
-    ["replication: { replication_factor: 1 }", "write replication: 1"],
-    ["replication: { dc1: 1, r: 1 }", "write consistency: { read: 1 } beside replication"],
+    ["replication: { replication_factor: 1 }", "write the number directly after replication"],
+    ["replication: { dc1: 1, r: 1 }", "did you mean read under consistency, beside replication?"],
     ["hedge: false", "write hedge: { after: never }"],
     ["hedge: MIN(99p,50ms)", 'write hedge: { after: "min(p99,50ms)" }'],
     ["hedge: { after: 99PERCENTILE }", "did you mean p99?"],
