@@ -135,7 +135,7 @@ export class HintDelivery {
       return;
     }
 
-    this.spend(sent.reduce((sum, { record }) => sum + record.length, 0));
+    this.spend(sent.reduce((sum, { hint }) => sum + hint.bytes, 0));
     this.underWay.set(target, () => {});
     const entries = sent.map(({ entry }) => entry);
     rpc.call(target, { kind: "merge", cause: "hint", entries }, limits.syncDeadlineMs, (reply) => {

@@ -17,6 +17,7 @@ export interface Hint {
   readonly mapKey: string;
   /** When the oldest part of the state was written, in microseconds since 1970. */
   readonly createdAtUs: number;
+  /** The size of its record and of the storage key, which may be much longer. */
   readonly bytes: number;
   /** The numbers of the first undelivered and of the last write in it. */
   readonly first: number;
@@ -221,7 +222,13 @@ function isAdded({ ownership }: SearchDeps, { key, value }: StoreEntry, found: M
     const { target, storageKey } = partsOfHintKey(key);
     if (!isStorageKey(storageKey) || placementIn(storageKey) >= ownership.placements) return false;
     const hints = found.get(target) ?? [];
-    hints.push({ mapKey: bytesToMapKey(storageKey), createdAtUs, bytes: value.length, first: 0, last: 0 });
+    hints.push({
+      mapKey: bytesToMapKey(storageKey),
+      createdAtUs,
+      bytes: storageKey.length + value.length,
+      first: 0,
+      last: 0,
+    });
     found.set(target, hints);
     return true;
   } catch (error) {

@@ -236,17 +236,19 @@ export class HintStore {
     const index = this.indexOf(target);
     const before = index.get(mapKey);
 
-    const refusal = this.hintRefusal(target, before, record.length);
+    const bytes = storageKey.length + record.length;
+    const refusal = this.hintRefusal(target, before, bytes);
     if (refusal !== undefined) return onDone(refusal);
-    if (!this.deps.world.storage.claimRoom(record.length - (before?.bytes ?? -key.length))) return onDone("disk");
+    const addedBytes = before === undefined ? key.length + record.length : bytes - before.bytes;
+    if (!this.deps.world.storage.claimRoom(addedBytes)) return onDone("disk");
 
     const last = ++this.writes;
-    index.set({ mapKey, createdAtUs: hint.createdAtUs, bytes: record.length, first: before?.first ?? last, last });
+    index.set({ mapKey, createdAtUs: hint.createdAtUs, bytes, first: before?.first ?? last, last });
     this.gauge(target);
 
-    this.pendingBytes += record.length;
+    this.pendingBytes += bytes;
     this.deps.world.storage.commit([{ key, value: record }], (error) => {
-      this.pendingBytes -= record.length;
+      this.pendingBytes -= bytes;
       if (error === undefined) this.listener.onKept(target);
       else this.restore(target, mapKey);
       onDone(error === undefined ? undefined : "disk");
@@ -297,7 +299,7 @@ export class HintStore {
       if (before !== undefined) this.listener.onRemoved(before.first, this.writes + 1);
     } else {
       const first = before?.first ?? ++this.writes;
-      const { length: bytes } = encodeHint(key, stored);
+      const bytes = mapKey.length + encodeHint(key, stored).length;
       index.set({ mapKey, createdAtUs: stored.createdAtUs, bytes, first, last: before?.last ?? first });
       this.listener.onKept(target);
       if (before === undefined) this.listener.onRestored();

@@ -198,7 +198,7 @@ test("the newest state of a row is kept, and the order of age survives a restart
   assert.equal(hints, 3);
   assert.equal(
     bytes,
-    desk.oldest().reduce((sum, { record }) => sum + record.length, 0),
+    desk.oldest().reduce((sum, { entry, record }) => sum + entry.storageKey.length + record.length, 0),
   );
 });
 
