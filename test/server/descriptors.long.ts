@@ -74,6 +74,7 @@ test("commands go on beside a node without a free connection, and its log names 
       await once(idle.at(-1) as Socket, "connect");
     }
 
+    assert.equal((await run("put", "users", "ada", "1")).code, 0);
     assert.match((await run("status")).stdout, /^n1 is out of connections \(128 are open.*2 of 2 nodes up/s);
     const { stderr } = await murmur(["get", "users", "ada", "--node", cluster.url("n1")]);
     assert.match(stderr, /128 connections are open \(ulimit -n\), so n1 takes no more/);

@@ -10,7 +10,7 @@ import { relative } from "node:path";
 import type { AxiosResponse, AxiosStatic } from "axios";
 import { hasKeysInBody, isInsideBucket } from "../../api/address.js";
 import { PASSED_OPTIONS } from "../../api/passed-options.js";
-import type { ProblemCode, ProblemSubject } from "../../api/problem.js";
+import { CONNECTIONS_ARE_OPEN, type ProblemCode, type ProblemSubject } from "../../api/problem.js";
 import type { MembersReport } from "../../api/reports/layout-reports.js";
 import type { ItemResponse } from "../../api/responses.js";
 import { problemSubjectOf } from "../../client/problem-subjects.js";
@@ -474,7 +474,8 @@ export function exitCodeOf(code: string): ExitCode {
 function isRefusalOfNode({ status, body }: ClusterResponse): boolean {
   if (status !== 400 && status !== 503) return false;
   const { code = "", detail } = (tryParseJson(body.toString("utf8")) ?? {}) as Problem;
-  return REFUSES_ALL.has(code) || String(detail).endsWith(ASK_ANOTHER_NODE);
+  const hasNoFreeConnection = code === "overloaded" && String(detail).includes(CONNECTIONS_ARE_OPEN);
+  return REFUSES_ALL.has(code) || hasNoFreeConnection || String(detail).endsWith(ASK_ANOTHER_NODE);
 }
 
 function responseOf(url: string, response: AxiosResponse<Buffer>, elapsedMs: number): ClusterResponse {

@@ -12,7 +12,7 @@ import { HEDGE_EXPECTED, hedgeRemedy, meantHedgePolicy, parseHedgePolicy } from 
 import { LEVEL_NAMES, LIMITS, READ_LEVEL_NAMES } from "../../core/config/limits.js";
 import { BUILT_TYPES, CELL_TYPES } from "../../core/crdt/registry.js";
 import { PARTITIONS_MAX } from "../../core/ring/layout.js";
-import { foreignLevelRemedy, foreignSetting } from "../../util/foreign-settings.js";
+import { foreignLevelRemedy, SEE_COMPARISON } from "../../util/foreign-settings.js";
 import { nearestName, parseDurationMs } from "../../util/text.js";
 import { ourNameOfType } from "./type-names.js";
 
@@ -126,12 +126,7 @@ const replication = z.union(
 
 /** The remedy for the replication of a Cassandra keyspace, which names a strategy beside its numbers. */
 function strategyRemedy(value: unknown): string | undefined {
-  const { class: strategy, ...counts } = Object(value);
-  if (strategy === undefined) return undefined;
-  const entries = Object.entries(counts).map(([key, count]) => [key, scalarText(count) || "3"] as const);
-  const factor = entries.find(([key]) => foreignSetting(key)?.ours === "replication");
-  const ours = factor?.[1] ?? (entries.length === 0 ? 3 : `{ ${entries.map((each) => each.join(": ")).join(", ")} }`);
-  return `it needs no class: write replication: ${ours}`;
+  return Object(value).class === undefined ? undefined : `it needs no class; ${SEE_COMPARISON}`;
 }
 
 /** A consistency level as in the file: a name in upper or lower case, or a number. */

@@ -92,8 +92,8 @@ test("a key of another section is told its place, and only an unknown one is to 
 
 test("another store's form of a value points to ours", () => {
   assertRemedies([
-    ["replication: { class: SimpleStrategy, replication_factor: 1 }", "it needs no class: write replication: 1"],
-    ["replication: { class: NetworkTopologyStrategy, dc1: 1 }", "it needs no class: write replication: { dc1: 1 }"],
+    ["replication: { class: SimpleStrategy, replication_factor: 1 }", "it needs no class"],
+    ["replication: { class: NetworkTopologyStrategy, dc1: 1 }", "it needs no class"],
     ["replication: { replication_factor: 1 }", "write the number directly after replication"],
     ["replication: { dc1: 1, r: 1 }", "did you mean read under consistency, beside replication?"],
     ["hedge: false", "write hedge: { after: never }"],
