@@ -54,6 +54,13 @@ const readFormerFeed: Call = async (db) => {
   await db.bucket("news").changes({ after: cursor, reset: false, follow: false }).next();
 };
 
+const resetBusyCounter: Call = async (db) => {
+  const visits = db.bucket("visits");
+  const { context } = await visits.add("busy", 10);
+  await visits.add("busy", 3);
+  await visits.delete("busy", { context });
+};
+
 const REFUSED: readonly (readonly [Call, ofClient: RegExp])[] = [
   [(db) => db.bucket("users").range("k"), /as with `db\.createBucket\(NAME, { type: 'row' }\)`$/],
   [(db) => db.bucket("users").changes().next(), /`db\.alterBucket\('users', { feed: true }\)`/],
@@ -86,6 +93,7 @@ const REFUSED: readonly (readonly [Call, ofClient: RegExp])[] = [
         .then(({ writes }) => Promise.reject(Object(writes[0]).error)),
     /^this idempotencyKey was used/,
   ],
+  [resetBusyCounter, /subtract it as with add\(key, -value, /],
   [addSiblings, /get\(\) the key, and put\(\)/],
   [readFormerFeed, /after: 'start'/],
 ];

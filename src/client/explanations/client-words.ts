@@ -19,6 +19,7 @@ export const WORDINGS: readonly Rewording[] = [
   [/GET and PUT with Murmur-Context; or [^)]*/, "get() the key, and put() one value with the context of that result"],
   [/send the header `Authorization: Bearer TOKEN`/, "give the client the option `token`"],
   [/\b(this|an|no) Idempotency-Key\b/, "$1 idempotencyKey"],
+  [/by adding its negative, with an \w+/, "as with add(key, -value, { idempotencyKey }), or editMap's counters"],
   [/the number of a Murmur-Fence header/, "the token of a lock"],
   [/^a write takes If-Match or If-None-Match/, "a write takes version or ifAbsent"],
   [/ takes JSON: a text in double quotes, not "(.*)"$/, " takes a string, not $1"],

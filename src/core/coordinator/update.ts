@@ -336,7 +336,7 @@ function replicasForRedis(deps: CoordinatorDeps, replicas: readonly ReplicaNode[
 }
 
 const OUTDATED =
-  "a counter has changed since this context was read, and its older increments cannot be separated from the newer ones: read the key again and repeat this with the new context, or with none to remove whatever is there";
+  "a counter has changed since this context was read, and its older increments cannot be separated from the newer ones: to take away exactly what you have read, subtract it by adding its negative, with an Idempotency-Key; a repeat without a context also removes the increments that you have not read";
 
 /** Reasons that pass by themselves, so the client may try again. */
 const MAY_PASS: ReadonlySet<Reason> = new Set(["rebuilding", "clock-skew", "unconfirmed"]);

@@ -95,6 +95,22 @@ test("a counter without room for ids refuses a whole group at once, but takes th
   assert.deepEqual([updatesOf(cluster) - updatesBefore, countOf(cluster)], [3, 20]);
 });
 
+test("a batch for a full counter leaves the node time for a write beside it", () => {
+  const cluster = started({ limits: { keptIdsMax: 10 } });
+  cluster.crash("n3");
+  cluster.run(10_000);
+  assert.deepEqual(failuresOf(cluster, ["n1"], increments(20, "old")), []);
+
+  const updatesBefore = updatesOf(cluster);
+  const beside = { ...increment("beside"), key: utf8("other") };
+  const { writes } = cluster.batch("n1", { reads: [], writes: [...increments(500, "new"), beside] });
+  const kinds = writes.map((outcome) => (outcome.ok ? "ok" : outcome.failure.kind));
+  assert.deepEqual(kinds, [...Array(500).fill("too-many-ids"), "ok"]);
+  // Simulated work takes no time. But each update decodes the whole counter, so one for each item made real nodes hang.
+  const updates = updatesOf(cluster) - updatesBefore;
+  assert.ok(updates < writes.length / 10, `${updates} updates`);
+});
+
 test("an increment does not share the outcome of one at another level", () => {
   const cluster = started();
   cluster.crash("n3");
