@@ -139,7 +139,8 @@ export class FakeNode extends FakeServer {
     if (this.cluster !== undefined && named !== this.cluster) return problem(response, 417, "expectation-failed");
     if (path.startsWith("/health/")) return reply(response, this.health.status, this.health.body);
     if (path === "/v1/cluster" && this.buckets !== undefined) {
-      return reply(response, 200, { buckets: this.buckets, defaults: { type: "register" } });
+      const buckets = this.buckets.map((each) => ({ replication: 1, ...each }));
+      return reply(response, 200, { buckets, defaults: { type: "register", replication: 1 }, nodes: [] });
     }
     // The client library asks for the ring in the background, and does without it.
     if (path === "/v1/ring" && headers.accept === undefined) return reply(response, 404, {});
