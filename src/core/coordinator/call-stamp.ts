@@ -16,6 +16,8 @@ export interface CallStamp {
 }
 
 const US_PER_MS = 1000;
+/** This bit of its actor puts a second round above its first round if both have the same time. */
+const SECOND_ROUND = 2n ** 53n;
 
 /**
  * The stamp depends on nothing but the request. It has the time at which the call began, unless it must be above the
@@ -29,9 +31,17 @@ export function callStampOf(begunUs: number, client: Actor, aboveUs: number | un
   const passedUs = Math.max(aboveUs ?? 0, highestTimeUs(context));
   const stamp =
     isSecond || passedUs >= begunUs
-      ? { timeUs: passedUs + 1, actor: 2n * (client + BigInt(begunUs)) }
+      ? { timeUs: passedUs + 1, actor: 2n * (client + BigInt(begunUs)) + (isSecond ? SECOND_ROUND : 0n) }
       : { timeUs: begunUs, actor: 2n * client };
   return { stamp, begunUs, isSecond };
+}
+
+/**
+ * The time that a second round must exceed to replace nothing but its first round, whose time it then gets. A reader of
+ * the first round may have taken the next microsecond already.
+ */
+export function aboveFirstRoundUs({ timeUs }: Stamp): number {
+  return timeUs - 1;
 }
 
 /** Whether an actor that no node has is probably that of a call. Those of nodes have 64 random bits. */

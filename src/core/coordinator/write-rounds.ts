@@ -20,7 +20,7 @@ import { VERSION } from "../membership/cluster-version.js";
 import type { NodeId } from "../ports.js";
 import { boundHeldByClocks } from "../previous-release.js";
 import type { Refused } from "../rpc/messages.js";
-import { type CallStamp, hasDoubtfulExpiry } from "./call-stamp.js";
+import { aboveFirstRoundUs, type CallStamp, hasDoubtfulExpiry } from "./call-stamp.js";
 import { AttemptPlace, TOO_LATE } from "./dated-attempts.js";
 import type { CoordinatorDeps } from "./deps.js";
 import { readLevelBefore } from "./quorum.js";
@@ -138,7 +138,7 @@ export class WriteRounds {
   private sendCallStamp({ stamp, isSecond }: CallStamp): void {
     const { deps, request } = this;
     this.ageOnArrivalMs = request.attempt?.repeatedMs ?? 0;
-    if (hasDoubtfulExpiry(deps, request)) this.aboveUs = stamp.timeUs;
+    if (hasDoubtfulExpiry(deps, request)) this.aboveUs = aboveFirstRoundUs(stamp);
     // A session may have seen more than the context from which the stamp is made.
     const seenUs = highestTimeUs(request.context);
     if (seenUs >= stamp.timeUs) this.aboveUs = seenUs;
