@@ -97,6 +97,8 @@ export function writeInSession(
     if (!found.ok) return done({ ok: false, failure: { ...found.failure, level: request.level } });
     const isKnown = !isRegister && found.state !== deps.latticeOf(request.bucket).bottom;
     const asked = { ...request, timeoutMs: time.remainingMs, follows: isKnown ? found : undefined };
+    // The read has only confirmed what the session says. The stored value may have followed another attempt of this write.
+    if (isRegister && seen !== ALL_REPLICAS && found.isReset !== true) return writeAfter(asked, seen, found.isReset);
     writeAfter(asked, seenIn(viewOf(deps, request.bucket, found.state)), found.isReset);
   });
 }
