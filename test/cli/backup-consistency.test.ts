@@ -1,7 +1,7 @@
 /** Which backups fit together, and what the commands do with those that do not. The stores are real, the holds are not. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { readFileSync, writeFileSync } from "node:fs";
+import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
@@ -151,6 +151,19 @@ test("with --together a backup succeeds before the other hosts have copied, and 
   const { code, stderr } = await site.backUp("n1", "--together");
   assert.equal(code, 1);
   assert.match(stderr, /ended without a backup of n3.*the backup is kept/s);
+});
+
+test("hosts with directories of their own use different names, so that their backups can be copied together", async (context) => {
+  const site = await Site.withTransactions(context);
+  const { nodes, file, dir } = site.stores;
+  context.mock.timers.enable({ apis: ["Date"], now: Date.now() });
+  for (const { id } of nodes) {
+    const own = temporaryFolder();
+    await assertPasses(murmur(["backup", own, id, "--together", "--config", file]));
+    cpSync(own, dir, { recursive: true });
+  }
+  assert.equal(backupsIn(dir).length, nodes.length);
+  await assertPasses(site.restore());
 });
 
 test("a cluster without transactions needs no hold, but backups of half of the replicas", async (context) => {

@@ -158,7 +158,8 @@ async function copyStores(dir: string, here: StoresHere, options: BackupOptions)
     const openedMs = Date.now();
     const hold = await openWithinHold(here, snapshots, options);
     const periods = stores.map((store) => stoppedPeriodOf(store, openedMs));
-    const fresh = early ?? (await backupWhenFree(dir, config.cluster, { timeout, timeoutMs }, openedMs));
+    const fresh =
+      early ?? (await backupWhenFree(dir, config.cluster, { timeout, timeoutMs }, ownSecondMs(here, openedMs)));
     const plans = nodes.map((node, index) => ({ node, stopped: periods[index] ?? null, ...fresh.plan(node) }));
     const results = await snapshots.copy(plans.map(({ earlier, target }) => ({ files: earlier, target })));
     return { fresh, hold, copies: plans.map((plan, index) => ({ ...plan, result: results[index] as JobResult })) };
@@ -168,18 +169,30 @@ async function copyStores(dir: string, here: StoresHere, options: BackupOptions)
 }
 
 /**
- * Begins a backup when no other is written into the folder: the hosts of a cluster may share it. `openedMs` is the time
- * of snapshots that are open already.
+ * The time after which this host names its share of a common backup. Each host has seconds of its own, so that hosts with
+ * separate folders never use the same name, and their backups can be copied into one folder.
+ */
+function ownSecondMs({ config, nodes }: StoresHere, openedMs: number): number {
+  const count = config.nodes.length;
+  if (nodes.length === count) return openedMs;
+  const index = config.nodes.findIndex(({ id }) => nodes.includes(id));
+  const second = Math.floor(openedMs / 1000);
+  return 1000 * (second + ((index + count - (second % count)) % count));
+}
+
+/**
+ * Begins a backup when no other is written into the folder: the hosts of a cluster may share it. `nameMs` is the time
+ * for the name, if the snapshots are open already.
  */
 async function backupWhenFree(
   dir: string,
   cluster: string,
   { timeout, timeoutMs }: { readonly timeout: string; readonly timeoutMs: number },
-  openedMs?: number,
+  nameMs?: number,
 ): Promise<NewBackup> {
   const untilMs = performance.now() + timeoutMs;
   for (let isFirst = true; ; isFirst = false) {
-    const fresh = withRemedy(dir, () => NewBackup.ifFree(dir, cluster, openedMs ?? Date.now()));
+    const fresh = withRemedy(dir, () => NewBackup.ifFree(dir, cluster, nameMs ?? Date.now()));
     if (fresh !== undefined) return fresh;
     if (performance.now() >= untilMs) {
       throw failure(`another backup into ${dir} is running: wait for its end, or give a longer --timeout`);
