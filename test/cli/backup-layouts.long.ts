@@ -1,6 +1,9 @@
 /** Backups of nodes between which the layout has changed, on stores that have only the state of the cluster log. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -43,8 +46,10 @@ class Machine {
     this.writeFile(count);
   }
 
-  writeFile(count: number): void {
-    const nodes = [1, 2, 3].slice(0, count).map((n) => `{ id: n${n}, host: 127.0.0.1, http: ${n}, peer: 1${n} }`);
+  writeFile(count: number, firstPort = 1): void {
+    const nodes = [1, 2, 3]
+      .slice(0, count)
+      .map((n) => `{ id: n${n}, host: 127.0.0.1, http: ${n === 1 ? firstPort : n}, peer: 1${n} }`);
     writeFileSync(
       join(this.folder, "cluster.yaml"),
       `cluster: shop\npartitions: 64\nreplication: 1\nnodes: [${nodes.join(", ")}]\n`,
@@ -73,8 +78,15 @@ class Machine {
   }
 }
 
-test("a backup from both sides of a change fails, and is restored only by force or for one node", async () => {
+test("a backup from both sides of a change fails, and is restored only by force or beside a running node", async (context) => {
+  let isRunning = false;
+  const n1 = createServer((request, response) =>
+    isRunning ? response.end('{"live":true}') : request.socket.destroy(),
+  );
+  await once(n1.listen(0, "127.0.0.1"), "listening");
+  context.after(() => n1.close().closeAllConnections());
   const machine = new Machine(2);
+  machine.writeFile(2, (n1.address() as AddressInfo).port);
   machine.store({ n1: TWO, n2: TWO });
   assert.match(await machine.run("backup"), /^0 /);
   const whole = backupsIn(machine.backups)[0]?.time;
@@ -86,6 +98,8 @@ test("a backup from both sides of a change fails, and is restored only by force 
   );
   assert.match(await machine.run("restore --replace"), new RegExp(`^1 .*32 of 64.*--at ${whole} .*--force`, "s"));
   assert.deepEqual(readdirSync(join(machine.folder, "data")), ["n1", "n2"]);
+  assert.match(await machine.run("restore n2 --replace"), /^1 .*32 of 64/s);
+  isRunning = true;
   assert.match(await machine.run("restore n2 --replace"), /^0 .*if the other nodes are restored too, records may be/s);
   assert.match(await machine.run("restore --replace --force"), /^0 .*warning: records may be missing in 32/s);
   assert.doesNotMatch(await machine.run(`restore --replace --at ${whole}`), /^1|missing/);
@@ -133,7 +147,8 @@ test("a member on this machine that the file lacks fails the backup", async () =
   machine.store({ n1: three, n2: three });
   assert.match(await machine.run("backup"), /^0 .*n3 is a member.*on its host too/s);
   machine.writeFile(3);
-  assert.match(await machine.run("restore n1 n2 --replace"), /^0 .*no backup of that time of these members: n3/s);
+  assert.match(await machine.run("restore n1 n2 --replace"), /^1 .*of these members: n3.*--allow-inconsistent/s);
+  assert.match(await machine.run("restore n1 n2 --replace --allow-inconsistent"), /^0 /);
   machine.writeFile(2);
   machine.store({ n3: three });
   assert.match(await machine.run("backup"), /^1 .*n3 is a member, but has no line/s);
@@ -150,10 +165,10 @@ test("a restore from before a growth says that the later nodes must stay off", a
 
 test("the log of a restore wins over all logs that the abandoned cluster had", () => {
   const recovered = (state: ClusterState, atMs: number) => recoveredState(state, { by: "n1", atMs }, "n1");
-  const once = recovered(TWO, 1000);
-  for (const abandoned of [TWO, once, recovered(once, 2000)])
+  const first = recovered(TWO, 1000);
+  for (const abandoned of [TWO, first, recovered(first, 2000)])
     assert.ok(isLater(positionOf(recovered(TWO, 3000)), positionOf(abandoned)));
-  assert.ok(isLater(positionOf(recovered(once, 0)), positionOf(once)), "also if the clock was set back");
+  assert.ok(isLater(positionOf(recovered(first, 0)), positionOf(first)), "also if the clock was set back");
 });
 
 test("a thread that cannot start or ends fails its job with the reason, and leaves no file", async () => {
