@@ -5,14 +5,16 @@
  *     drop           a state of the cluster log with a drop, without which the node cannot tell a bucket's generation
  *     version-12     a record that the previous release must not use (core/membership/cluster-version.ts)
  */
+import { utf8 } from "../../util/bytes.js";
 import type { Storage, Write } from "../ports.js";
 import { unlessDamaged } from "./damage.js";
 import { ownKey, ownRecord } from "./storage-keys.js";
 
 export type StoreNote = "transactions" | "drop" | "version-12";
 
+/** The name follows the key of "requires", whose length does not count it. Existing stores have these keys. */
 export function noteKeyOf(note: StoreNote): Uint8Array {
-  return ownKey(`requires${note}`);
+  return Uint8Array.of(...ownKey("requires"), ...utf8(note));
 }
 
 export function noteOf(note: StoreNote): Write {
