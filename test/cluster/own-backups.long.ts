@@ -60,7 +60,8 @@ test("the archive can be restored after its first start, and after two kills", a
     await cluster.start(id);
   }
   await sell();
-  assert.doesNotMatch(await murmur("status"), /The archive/);
+  // Two of the three archives are enough for a sale, so the third backup may still be running.
+  await eventually(async () => !(await murmur("status")).includes("The archive"), COMMAND_MS_MAX);
 });
 
 test("it can be restored after a power loss of all nodes, and --force reaches into the gap", async () => {
