@@ -7,8 +7,7 @@ import { promisify } from "node:util";
 import type { ClusterStatus } from "../../../src/api/reports/reports.js";
 import { MurmurClient } from "../../../src/client/client.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
-import { ClusterVersion, PREVIOUS_VERSION, VERSION } from "../../../src/core/membership/cluster-version.js";
-import { newDataNoteIn } from "../../../src/core/replica/store-notes.js";
+import { PREVIOUS_VERSION, VERSION } from "../../../src/core/membership/cluster-version.js";
 import type * as clusterFile from "../../../src/server/cluster-file/cluster-file.js";
 import { openStorage } from "../../../src/server/storage/storage.js";
 import { MemberVersions } from "../../../src/server/transport/member-versions.js";
@@ -17,7 +16,6 @@ import type { TestNode } from "../../../src/testing/test-node.js";
 import { murmur, temporaryFolder } from "../../cli/harness.js";
 import { eventually } from "../../eventually.js";
 import { PATIENCE_MS } from "../../patience.js";
-import { barrier, commit } from "../../server/storage/storage-harness.js";
 import { close, headerOf } from "../../server/storage/storage-real.js";
 import * as tcp from "../../server/transport/tcp.js";
 import { createCluster } from "../../unstarted-cluster.js";
@@ -84,18 +82,6 @@ function expectNoExpiringChanges(node: TestNode): Promise<void> {
     }
     assert.equal(await hits.exists("k"), false);
   });
-}
-
-/** Commits to the store of a stopped node what every feature commits with its first new record. */
-async function storeNewData({ folder }: TestNode): Promise<void> {
-  const storage = openStorage({ dir: folder, durability: "os", limits: DEFAULT_LIMITS });
-  const version = new ClusterVersion(newDataNoteIn(storage), [], {
-    isUpgraded: () => true,
-    refusePreviousRelease() {},
-  });
-  commit(storage, version.writesForNewData());
-  await barrier(storage);
-  await close(storage);
 }
 
 test("the version follows the members through restarts, and an upgrade alone leaves the way back open", {
@@ -172,12 +158,17 @@ test("a store of format 9 keeps the last release out, also as a joining node and
   await eventually(async () => (await versionAt(n2).catch(() => undefined)) === VERSION);
   await Promise.all([starting, cluster.start("n3")]);
 
+  const formats = () => nodes.map(({ folder }) => headerOf(folder).format);
+  await untilDone(() => db.bucket("hits").add("permanent", 1, ALL));
   for (const { id } of nodes) await cluster.drain(id);
-  assert.deepEqual(
-    nodes.map(({ folder }) => headerOf(folder).format),
-    [8, 8, 8],
-  );
-  for (const node of [n1, n2]) await storeNewData(node);
+  assert.deepEqual(formats(), [8, 8, 8]);
+
+  // The first counter with an expiry is new data, for the replica that changes it and the one that merges it.
+  await Promise.all([cluster.start("n1"), cluster.start("n2")]);
+  const expiresAt = Date.now() + 3_600_000;
+  await untilDone(() => db.bucket("hits").add("window", 5, { expiresAt, idempotencyKey: "first" }));
+  for (const id of ["n1", "n2"]) await cluster.drain(id);
+  assert.deepEqual(formats(), [9, 9, 8]);
   await assert.rejects(restartAs(n1, old), /has format 9/);
   for (const node of [n1, n2]) await restartAs(node, undefined);
   const refusal =
@@ -199,6 +190,8 @@ test("a store of format 9 keeps the last release out, also as a joining node and
   for (const node of nodes) node.launch = undefined;
   await cluster.start();
   assert.equal((await db.bucket("users").get("ada")).value, 1);
+  const restored = await db.bucket("hits").count("window");
+  assert.deepEqual([restored.value, Number(restored.expiresAt)], [5, expiresAt]);
 });
 
 test("new data ends an open connection with the last release at once", { skip }, async (context) => {

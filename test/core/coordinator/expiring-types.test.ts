@@ -8,6 +8,7 @@ import { changeIdOf } from "../../../src/core/coordinator/update.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { View } from "../../../src/core/crdt/lattice.js";
 import { type Expiry, NEVER_MS, type Op } from "../../../src/core/crdt/operation.js";
+import type { Seen } from "../../../src/core/crdt/seen.js";
 import { PREVIOUS_VERSION } from "../../../src/core/membership/cluster-version.js";
 import { ALL_RECORDS, SPACE } from "../../../src/core/replica/storage-keys.js";
 import { noteKeyOf } from "../../../src/core/replica/store-notes.js";
@@ -94,12 +95,13 @@ class ExpiryCluster extends SimCluster {
   }
 
   /** Lets a node miss a change, and be a replica again before any repair has reached it. */
-  withoutNode(node: string, change: () => void): void {
+  withoutNode<Result>(node: string, change: () => Result): Result {
     const others = this.ids.filter((each) => each !== node);
     for (const other of others) this.network.cut(other, node);
-    change();
+    const result = change();
     this.run(10);
     this.network.heal();
+    return result;
   }
 }
 
@@ -287,4 +289,29 @@ test("a key that is used again and again stays small while a node is down", () =
     cluster.run(600);
   }
   assert.ok(cluster.bytes < 1200, `${cluster.bytes} bytes`);
+});
+
+test("a session reads its change and its touch at a replica that has missed them, and is not reset by a new life", () => {
+  const cluster = new ExpiryCluster({ limits: QUICK_COLLECTION });
+  const seenAfter = (op: Op) => {
+    const outcome = cluster.write("n1", cluster.requestOf(op, "ONE", { seen: EMPTY_CONTEXT }));
+    assert.ok(outcome.ok && outcome.seen !== undefined);
+    return outcome.seen;
+  };
+  const readAfter = (seen: Seen) => {
+    const request = { ...KEY, bucket: "counter", level: "ONE", hedge: DEFAULT_HEDGE, readRepair: true, seen } as const;
+    const outcome = cluster.read("n3", request);
+    assert.ok(outcome.ok && !outcome.isReset);
+    return [valueIn(outcome.view), outcome.view.contents[0]?.expiresAtMs];
+  };
+  const [early, late] = [cluster.after(3000), cluster.after(4000)];
+  const ofAdd = cluster.withoutNode("n3", () => seenAfter(add(1, early)));
+  assert.deepEqual(readAfter(ofAdd), [1, early.atMs]);
+  const ofTouch = cluster.withoutNode("n3", () => seenAfter({ kind: "touch", expiry: late }));
+  assert.deepEqual(readAfter(ofTouch), [1, late.atMs]);
+
+  cluster.run(5000);
+  const expiry = cluster.after(HOUR_MS);
+  cluster.change("n2", add(7, expiry), "ALL");
+  assert.deepEqual(readAfter(ofAdd), [7, expiry.atMs]);
 });
