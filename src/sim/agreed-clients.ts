@@ -74,7 +74,7 @@ export class AgreedClients {
     this.appends.whyUnreadable(this.reader, timeoutMs, "ALL");
     if (areEqual(cluster)) return;
     for (const key of this.keys) cluster.read(this.reader, { ...requestFor(key, timeoutMs), level: "ALL" });
-    // No read of a key comes to its pages of ids.
+    // Reading a key does not read the pages with its older idempotency keys, so each page gets a read of its own.
     for (const node of cluster.members) {
       for (const storageKey of cluster
         .disk(node)

@@ -90,8 +90,9 @@ export function planOf(view: ClusterView): Plan {
 }
 
 /**
- * Gives the default replication to each unused placement whose own one the coming members cannot have. An operator
- * could not lower it, since `murmur layout set` finds a placement by one of its buckets.
+ * A placement that only dropped buckets have used may need more nodes than the next layout has. This resets such a
+ * placement to the default replication. An operator could not lower it, since `murmur layout set` finds a placement by
+ * one of its buckets.
  */
 function withPossibleReplications({ state }: ClusterView, spec: LayoutSpec, unused: readonly number[]): LayoutSpec {
   const ofDefaults = spec.placements[state.buckets.get("")?.placement ?? 0];

@@ -61,7 +61,7 @@ function nodesOf(refusal?: Refused["reason"]) {
   };
 }
 
-test("a request that is told is served, also by the node itself, and nothing comes back", () => {
+test("a one-way message is served, also by the node itself, and nothing comes back", () => {
   const { tell, served, network } = nodesOf();
   tell("n2");
   tell("n1");
@@ -69,7 +69,7 @@ test("a request that is told is served, also by the node itself, and nothing com
   assert.equal(network.statistics.sent, 1);
 });
 
-test("an overloaded node drops a request that is told, without a refusal", () => {
+test("an overloaded node drops a one-way message, without a refusal", () => {
   const { tell, served, network } = nodesOf("overloaded");
   tell("n2");
   assert.deepEqual([served, network.statistics.sent], [[], 1]);

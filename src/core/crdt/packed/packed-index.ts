@@ -14,9 +14,9 @@ export interface Index {
   readonly offsets: Int32Array;
   /** The indexes of the entries that are not plain, ascending. */
   readonly irregular: readonly number[];
-  /** The index of one plain entry of each sort, which is a combination of traits and life. */
-  readonly sorts: ReadonlyMap<string, number>;
-  /** The indexes in `irregular` and `sorts`, ascending. */
+  /** Plain entries with the same traits and the same life form a category. This has the index of one entry of each. */
+  readonly categories: ReadonlyMap<string, number>;
+  /** The indexes in `irregular` and `categories`, ascending. */
   readonly sampled: readonly number[];
   /** The index of a plain entry that has the earliest time of the table of stamps, or -1. */
   readonly earliestAt: number;
@@ -34,10 +34,10 @@ export class IndexBuilder {
   count = 0;
   size = 0;
   earliestAt = -1;
-  readonly sorts: Map<string, number> = new Map();
+  readonly categories: Map<string, number> = new Map();
   private readonly irregular: number[] = [];
   private offsets: Int32Array;
-  // Most entries are of the same sort as the one before, and then the sort needs no name.
+  // Most entries are of the same category as the one before, and then the category needs no name.
   private traits = -1;
   private lifeActor = 0;
   private lifeUs = 0;
@@ -53,7 +53,7 @@ export class IndexBuilder {
       this.traits = traits;
       this.lifeActor = lifeActor;
       this.lifeUs = lifeUs;
-      this.noteSort(`${traits} ${lifeActor} ${lifeUs}`, this.count);
+      this.noteCategory(`${traits} ${lifeActor} ${lifeUs}`, this.count);
     }
     this.add(at, size);
   }
@@ -67,7 +67,8 @@ export class IndexBuilder {
   addKnown(at: number, known: Index, { from, to }: Stretch): void {
     const isWithin = (index: number) => index >= from && index < to;
     const indexShift = this.count - from;
-    for (const [sort, index] of known.sorts) if (isWithin(index)) this.noteSort(sort, index + indexShift);
+    for (const [category, index] of known.categories)
+      if (isWithin(index)) this.noteCategory(category, index + indexShift);
     if (isWithin(known.earliestAt)) this.earliestAt = known.earliestAt + indexShift;
 
     this.reserve(to - from);
@@ -80,10 +81,10 @@ export class IndexBuilder {
 
   /** `end` is the position behind the last entry. */
   finish(end: number): Index {
-    const { offsets, count, irregular, sorts, earliestAt, size } = this;
+    const { offsets, count, irregular, categories, earliestAt, size } = this;
     offsets[count] = end;
-    const sampled = ascending([...irregular, ...sorts.values()]);
-    return { offsets: offsets.subarray(0, count + 1), irregular, sorts, sampled, earliestAt, size };
+    const sampled = ascending([...irregular, ...categories.values()]);
+    return { offsets: offsets.subarray(0, count + 1), irregular, categories, sampled, earliestAt, size };
   }
 
   private add(at: number, size: number): void {
@@ -92,8 +93,8 @@ export class IndexBuilder {
     this.size += size;
   }
 
-  private noteSort(sort: string, index: number): void {
-    if (!this.sorts.has(sort)) this.sorts.set(sort, index);
+  private noteCategory(category: string, index: number): void {
+    if (!this.categories.has(category)) this.categories.set(category, index);
   }
 
   /** Makes room for more entries, and for the end. */
@@ -171,11 +172,11 @@ export class IndexReuse {
   /** Adds the size of all taken entries to `built`. Returns false if only skimming all entries gives the right index. */
   complete(built: IndexBuilder): boolean {
     while (this.hasMore) this.drop();
-    const { sorts, earliestAt, size } = this.earlier.index;
+    const { categories, earliestAt, size } = this.earlier.index;
     built.size += size - this.droppedSize;
-    // The entry that stood for a sort or for the earliest time is gone, and one of those that were taken may be like it.
-    const hasAllSorts = [...sorts.keys()].every((sort) => built.sorts.has(sort));
-    return this.isWorthwhile && hasAllSorts && (earliestAt < 0 || built.earliestAt >= 0);
+    // The entry that stood for a category or for the earliest time is gone, and a taken entry may be like it.
+    const hasAllCategories = [...categories.keys()].every((category) => built.categories.has(category));
+    return this.isWorthwhile && hasAllCategories && (earliestAt < 0 || built.earliestAt >= 0);
   }
 
   private get hasMore(): boolean {

@@ -182,8 +182,8 @@ export class PackedState<State extends WithContext, Entry extends Named> {
   }
 
   /**
-   * The state with its irregular entries, and with one plain entry of each sort. It stands for the whole state all
-   * questions that depend only on which sorts of entries there are, such as whether there is a value.
+   * The state with its irregular entries, and with one plain entry of each category. It stands for the whole state in
+   * all questions that depend only on which categories of entries there are, such as whether there is a value.
    */
   get sample(): State {
     const sampleAt = (index: number) => {

@@ -31,7 +31,7 @@ import type { Cell } from "./keys.js";
 const KEYS_PER_TIMEOUT = 25;
 const BYTES_PER_TIMEOUT = 512 * 1024;
 
-/** A write for which the other changes of its item wait does not wait itself. */
+/** This write counts as small, and so skips the request queue, because other changes of its item are waiting for it. */
 const WITH_OTHERS_WAITING: Requester = { size: "small", onWaited() {} };
 
 type Outcome = { readonly ok: true } | Failed;

@@ -184,14 +184,14 @@ function indexFactsOf(decode: () => unknown) {
   try {
     const state = decode();
     if (!(state instanceof PackedState)) return "small";
-    const { offsets, irregular, size, sorts, earliestAt } = state.index;
-    const sortAt = (index: number) => {
+    const { offsets, irregular, size, categories, earliestAt } = state.index;
+    const categoryAt = (index: number) => {
       const { traits, lifeActor, lifeUs } = state.skim(index);
       return `${traits} ${lifeActor} ${lifeUs}`;
     };
-    for (const [sort, index] of sorts) assert.equal(sortAt(index), sort);
+    for (const [category, index] of categories) assert.equal(categoryAt(index), category);
     const leastUs = earliestAt < 0 ? undefined : state.skim(earliestAt).leastUs;
-    return { offsets: offsets.join(), irregular, size, sorts: [...sorts.keys()].sort(), leastUs };
+    return { offsets: offsets.join(), irregular, size, categories: [...categories.keys()].sort(), leastUs };
   } catch (error) {
     if (error instanceof MalformedBytes) return "malformed";
     throw error;
