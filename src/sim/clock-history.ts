@@ -85,7 +85,7 @@ export class ClockHistory implements RunTime {
     return Math.max(atMs, highestMs(spans, atMs), highestMs(spans, restartMs) + leadMs) + PRECISION_MS;
   }
 
-  /** An attempt may win "while the clocks differ by more than a twentieth of the put's timeout" (docs/known-problems.md). */
+  /** An attempt that a node stamps may win while the clocks differ by more than a twentieth of the put's timeout. */
   mayHideDelay(begunMs: number, timeoutMs?: number): boolean {
     const gapMs = timeoutMs === undefined ? CLOCKS_DIFFER_MS : timeoutMs / 20;
     return this.offMs(begunMs - REFRESH_MS) > Math.min(CLOCKS_DIFFER_MS, gapMs) + PRECISION_MS;

@@ -3,6 +3,9 @@
  *
  * A node with a slow disk or a delayed network still responds, so no failure detector reports it (Do et al., Limplock,
  * 2013). It shows only in comparison with nodes that do the same work at the same distance.
+ *
+ * So a node that is alone in its datacenter never lags. Nor may a slow node whose work crosses datacenters, because the
+ * distance makes the others slow too.
  */
 
 /** No node lags that takes at most this long. Healthy nodes differ by that much, through pauses and queues. */

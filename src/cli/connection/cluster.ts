@@ -1,6 +1,9 @@
 /**
  * The cluster that a command works on: which cluster file is meant, and the HTTP
  * requests to its nodes. The only module of the command that knows axios.
+ *
+ * Most commands do not use the client library, because scripts rely on the differences: the first node of the file that
+ * responds coordinates, its own timeout applies, and `--json` prints its whole problem document.
  */
 
 import { existsSync, statSync } from "node:fs";

@@ -1,5 +1,7 @@
 /**
  * The nodes of `murmur up`, and what the playground does to them. A node has one fault at a time.
+ *
+ * It knows only the nodes that were in the cluster file when `murmur up` started.
  */
 
 import { CleanupProcess } from "../../testing/cleanup.js";

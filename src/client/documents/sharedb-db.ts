@@ -4,6 +4,8 @@
  * A document's *head* is one agreed value with its snapshot and its last operation, so a commit is one compare-and-set. Before
  * that, the operation that leaves the head is copied into `ops`. It is decided already, so anybody may copy it, any number of
  * times, and nothing is ever cleaned up.
+ *
+ * So the writers of a document commit one after the other, and each commit makes the others read and transform again.
  */
 import { randomUUID } from "node:crypto";
 import { callbackify } from "node:util";

@@ -9,6 +9,8 @@
  * Each sibling begins with a marker: the generation of the head that has what the sibling has replaced. Who dies between
  * two steps leaves duplicates, never gaps. Both buckets have the name as key, so the same nodes own both parts, and their
  * backups fit together.
+ *
+ * A fold blocks the document's server while it runs.
  */
 import { performance } from "node:perf_hooks";
 import * as Y from "yjs";

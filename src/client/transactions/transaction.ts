@@ -1,6 +1,9 @@
 /**
  * `db.transaction`: optimistic concurrency control. The function holds no lock. Its writes are collected, and the versions
  * that it has read become the conditions of one request. If one of them has changed, the function runs again.
+ *
+ * A further run reads all keys of the previous one in one request, which fails with `too-large` beyond
+ * `batchAnswerBytesMax`.
  */
 
 import { withFields } from "../../util/with-fields.js";

@@ -2,6 +2,9 @@
  * Upkeep of agreements (core/replica/agreement/acceptor.ts): raises the floor of this store behind the clocks, and
  * deletes the records below it. If an accepted state is still not known to be decided then, its proposer went away
  * half-way: this node settles it.
+ *
+ * If only one replica has accepted a state, and it is always the last to respond, it may keep that record until the key
+ * is written again.
  */
 
 import { jitter } from "../../util/seeded-random.js";

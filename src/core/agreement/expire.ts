@@ -4,6 +4,9 @@
  * Clocks differ and jump, so no reader may hide a value by its own clock: the next reader could find it again. An expiry
  * is an agreed delete instead, which the proposer makes by its clock before it judges any request. Whoever else finds a
  * value due only asks the proposer: a read at QUORUM, or the sweep (core/agreement/expiry-sweep.ts).
+ *
+ * So a range, listing or query at QUORUM costs one write for each due value that the sweep has not reached. With
+ * thousands of them it is slow, and its pages may be short or empty.
  */
 
 import type { Agreed } from "../crdt/agreement/agreed.js";

@@ -2,6 +2,9 @@
  * The settings of a bucket that operators change while the cluster runs. The cluster log keeps them, and they come
  * before those of the cluster file and of the bucket's creation. They are only defaults of requests, so no stored
  * record depends on them.
+ *
+ * A bucket can be left with a level that its replicas cannot meet: if a raise of its replication is cancelled after the
+ * level was set, or if a drop removes an override that hid such a level. `murmur bucket set` corrects that.
  */
 
 import { durationText } from "../../util/text.js";

@@ -10,6 +10,9 @@
  * When fields of two kinds are created concurrently under one name, both stay,
  * and the one changed last is shown. Likewise a register shows the last of the
  * values that were set concurrently.
+ *
+ * A removed counter keeps about 25 bytes for each replica, for ever. Counters that lie in an inner map, or were changed
+ * with idempotency keys, must be decoded when the map is deleted or forgets old ids, which costs time in a large map.
  */
 import { MalformedBytes, type Reader, utf8, type Writer } from "../../util/bytes.js";
 import { type Context, EMPTY_CONTEXT, joinContexts } from "./causal-context.js";

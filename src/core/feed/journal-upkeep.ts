@@ -5,6 +5,9 @@
  * during an outage or right after it (outage-hold.ts): a node trims only while it reaches a majority, and the tombstones of
  * a feed are collected only while all members are up and ready. A journal that outgrows `feedBytesMax`, or lies on a full
  * disk, is trimmed in any case: writes come before readers.
+ *
+ * A journal exceeds that limit by what is written between two trims. Each trim reads the beginning of every journal, so
+ * a thousand feeds keep an idle node busy.
  */
 
 import type { Limits } from "../config/limits.js";

@@ -17,20 +17,35 @@ import type { Priority } from "./throttle.js";
 
 /** Operators know the jobs by these names, and see them in this order. */
 export const JOB_NAMES = [
+  // Computes the Merkle trees from the records, after damage and at the start of a restored store.
   "merkle-rebuild",
+  // Checks all records against their checksums.
   "scrub",
+  // Finds the tombstones and expiring values, after a change of the layout, a restore or damage.
   "tombstone-search",
+  // Removes tombstones and expired values when they are due.
   "tombstone-collection",
+  // Deletes the expired values of agreed buckets.
   "expiry-sweep",
+  // Deletes the cells of cleared ranges.
   "purge",
+  // Finishes the transactions of a dropped agreed bucket.
   "bucket-close",
+  // Deletes the records of a dropped bucket, and shelves those that fit no bucket.
   "bucket-purge",
+  // Counts the records on the shelf, and deletes expired ones.
   "shelf",
+  // Deletes old entries of feeds.
   "journal-trim",
+  // Deletes old records of agreements, and settles those that were left open.
   "agreement-upkeep",
+  // Builds or checks one index.
   "index-walk",
+  // Deletes the entries of dropped indexes.
   "index-drop",
+  // Builds the directory for listings, and takes large buckets out of it.
   "key-directory",
+  // Deletes partitions that other nodes have taken over.
   "hand-over",
 ] as const;
 export type JobName = (typeof JOB_NAMES)[number];

@@ -9,6 +9,8 @@
  *    that, its own transactions get a moment to free their keys.
  * 2. It sends `stopping` to its peers. They take it for down, so their new requests do without it.
  * 3. Each peer replies when the requests that it had begun before have ended.
+ *
+ * A coordinator that is not a member is not waited for, so its writes may end with an unknown outcome.
  */
 
 import { RequestTime } from "../../util/request-time.js";

@@ -7,6 +7,9 @@
  *
  * A peer that has lately been late is *stalled*. It is still sent every message, but no publisher waits for its
  * response.
+ *
+ * If a node restarts before its peers take it for down, subscribers are not told that its last messages were lost. The
+ * publishers of those messages have got an error, or `unreached`.
  */
 
 import { NO_BYTES, utf8 } from "../../util/bytes.js";

@@ -9,6 +9,9 @@
  *
  * A write at ONE may be on any old replica, and a read at ALL must find it. So all others are met too, unless
  * the operator has given them up as dead.
+ *
+ * A node copies from one peer at a time. If one of three old replicas is dead and a second loses its disk, the copy
+ * waits until a node is started with the dead one's id.
  */
 
 import { NO_BYTES } from "../../util/bytes.js";

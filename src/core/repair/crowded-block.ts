@@ -8,6 +8,8 @@
  * which this node lacks most is fetched.
  *
  * What an earlier session has moved is equal on both sides now, so a broken transfer goes on where it was.
+ *
+ * A replica that cannot read a cell of the row lists its cells, and gives a new disk only those before that one.
  */
 
 import { compareBytes, equalBytes } from "../../util/bytes.js";

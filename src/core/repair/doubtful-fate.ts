@@ -1,5 +1,8 @@
 /**
  * What becomes of a doubtful record of a restored disk. restored-records.ts gathers the facts, and acts on the result.
+ *
+ * Deleted records may go to the shelf needlessly: those from before an accepted loss of data, in all partitions, and
+ * any if all other replicas have begun a new incarnation since the backup.
  */
 
 export interface DoubtFacts {

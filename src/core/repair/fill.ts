@@ -4,6 +4,9 @@
  * A session that finds a difference narrows itself to a *share*: partitions in which its peer is ready, and which no
  * other session has taken. So each record is fetched once. This only saves time. Partitions get ready as always, when
  * the usual sessions have compared them with further replicas.
+ *
+ * A restored node with a lower id than the empty one leads the exchange itself, and fills the disk alone, record by
+ * record.
  */
 
 import type { NodeId } from "../ports.js";

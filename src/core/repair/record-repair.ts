@@ -1,6 +1,9 @@
 /**
  * Record repair: single records that need the state of the other replicas. `readOthers` reads it, and `RecordRepair`
  * replaces damaged records with it.
+ *
+ * A damaged record that no other replica has is repaired only when a client reads its key. If the first byte of a key
+ * is damaged, the record comes back, but the damaged copy stays on the disk.
  */
 
 import { bytesToMapKey, copyOf } from "../../util/bytes.js";

@@ -8,6 +8,9 @@
  *
  * The table grows until an operator accepts the loss. That is stored as a time, and covers all disks that began before
  * it.
+ *
+ * The table may name only the first of the empty nodes that became ready. A node that was never started counts as
+ * empty, so replacing another disk may be reported as a loss.
  */
 
 import { countBits, equalBytes, hasBit, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";

@@ -9,6 +9,8 @@
  *
  * `SlotAssignment` has the slots and makes the first layout. `rebalance` adapts it to new members with as few moves as
  * possible.
+ *
+ * With 65,536 partitions in several datacenters, planning can keep a node busy for more than ten seconds.
  */
 
 import { assert } from "../../util/assert.js";

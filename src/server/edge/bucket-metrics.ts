@@ -3,6 +3,8 @@
  *
  * Clients may make any number of buckets. So only those that the cluster's file names have series of their own, up to
  * `LABELED_MAX`, and the label of all others is `other`.
+ *
+ * A dropped bucket keeps its series, and its place among those, until the node restarts.
  */
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Labels, Meter } from "../../core/ports.js";

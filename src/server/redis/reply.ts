@@ -1,5 +1,7 @@
 /**
  * Replies to Redis' clients, and their form in RESP2 and RESP3. Texts are binary strings, one character for each byte.
+ *
+ * A reply is built in one go, so one of tens of megabytes keeps the node busy for seconds.
  */
 import { entryNameOf } from "../../core/crdt/encoding.js";
 

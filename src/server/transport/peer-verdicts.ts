@@ -13,6 +13,9 @@
  * - If most members run for longer than this node, and have refused it from its start, it is the one that is wrong.
  *
  * Refusals repeat with every dial. The 1st, 2nd, 4th, 8th, … is logged.
+ *
+ * Nodes that share the same wrong secret or settings keep running, as in a network partition, unless most members
+ * reject them and have been running for longer.
  */
 
 import type { Limits } from "../../core/config/limits.js";

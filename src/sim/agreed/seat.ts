@@ -51,7 +51,7 @@ export class Seat {
       } else if (latest !== undefined) {
         host.noted.add(SEAT_PROBES.expired);
         host.checks.count("agreedExpiry", latest.expiresAtMs > host.nowMs());
-        // Agreed values "expire early and for good" (docs/known-problems.md), so a clock that was ahead long ago counts.
+        // Agreed values "expire early and for good" (docs/guarantees.md), so a clock that was ahead long ago counts.
         if (latest.expiresAtMs > host.nowMs() + host.clocksOffMs(0)) fail("an agreed value was gone before its time");
         this.goneUs = Math.max(this.goneUs, latest.versionUs);
       }

@@ -1,7 +1,7 @@
 /**
  * Which of two values of a map's plain field is the later one, as far as clients can know.
  *
- * A value that is set after another one was acknowledged is later. docs/known-problems.md has the exception: "without a
+ * A value that is set after another one was acknowledged is later. docs/guarantees.md has the exception: "without a
  * context or an idempotency key, within less time than their clocks differ, the first value may be shown". Among other
  * values, the first read that meets both decides, because reads are monotonic.
  */
@@ -34,7 +34,7 @@ export class FieldOrder {
 
   /** A read had to meet the `rivals`, and has shown this value instead. */
   onShown(shown: AddedValue, rivals: readonly AddedValue[]): void {
-    // A value with an id may have two stamps, and then "falls back to the time of its first attempt" (docs/known-problems.md).
+    // A value with an id may have two stamps, and then "falls back to the time of its first attempt" (docs/guarantees.md).
     if (shown.isNamed) return;
     for (const rival of rivals) this.rankOf(shown).earlier.add(rival);
   }

@@ -103,7 +103,7 @@ export interface Acknowledgement {
  *
  * A change with an id may have been made twice, under two stamps, and the context of a read covers only the stamps
  * known at the replicas that responded. A replica that knows only the other stamp shows the value beside its
- * replacement, until it learns that both stamps belong to one change. docs/known-problems.md allows that: it "may be
+ * replacement, until it learns that both stamps belong to one change. docs/guarantees.md allows that: it "may be
  * shown beside its replacement".
  */
 export type Known = readonly ReplicaCount[] | undefined;

@@ -109,7 +109,7 @@ interface KeyHistory {
 /** How much later than its attempt a write may be stamped: its deadline, and the error of clocks. */
 const ATTEMPT_MS_MAX = 3000;
 
-/** A retry may replace what was written within this time after its call began (docs/internals/retries.md). */
+/** A retry may replace what was written within this time after its call began (core/coordinator/dated-attempts.ts). */
 const WINDOW_MS = 200;
 
 const GONE = "-";
@@ -258,7 +258,7 @@ export class Checker {
   }
 
   /**
-   * Whether an attempt was stamped right above another value before its call had ended, as docs/known-problems.md allows.
+   * Whether an attempt was stamped right above another value before its call had ended, as docs/guarantees.md allows.
    * A value whose stamp was ahead of the time may never have been read.
    */
   private wasRaised(key: number, { timeUs }: Stamp, response: CompletedWrite): boolean {

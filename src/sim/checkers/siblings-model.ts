@@ -177,7 +177,7 @@ export class SiblingsModel extends ModelByKey<KeyModel> implements Model {
 
   /**
    * Whether the replicas may have forgotten that the value has two stamps, since the client was shown one of them. Its
-   * context covers only that stamp, so the value "stays for ever" beside its replacement (docs/known-problems.md).
+   * context covers only that stamp, so the value "stays for ever" beside its replacement (docs/guarantees.md).
    */
   private mayHaveTwoStamps({ isNamed, sinceMs, tries }: Value, shown: Shown): boolean {
     const { nowMs, clocksOffMs, idKeptMs, writeAgeMsMax } = this.world;

@@ -22,7 +22,7 @@ const ID_KEPT_MS: readonly number[] = [3000, 6000];
 /** The time for both votes and the deletion of one slice of records, on a network without faults. */
 const EXCHANGES_MS = 10;
 /**
- * Pages of ids "are written once and deleted after about two minutes" (docs/internals/retries.md), whatever the limits.
+ * Pages of ids are deleted after about two minutes (core/replica/agreement/page-records.ts), whatever the limits.
  * The name of a page says until when it is needed, which is about a minute. This long after that, it is overdue.
  */
 const PAGE_OVERDUE_MS = 90_000;

@@ -83,7 +83,7 @@ function nodesAsked(cluster: SimCluster): string[] {
   return outcome.replicas.filter(({ role }) => role !== "hedge").map(({ node }) => node);
 }
 
-/** The figures of docs/internals/how-it-works.md. */
+/** Prints what hedging has gained, and what it has cost. */
 function report(context: TestContext, neverMs: number, { p999Ms, extra }: { p999Ms: number; extra: number }): void {
   const percent = (100 * extra).toPrecision(2);
   context.diagnostic(

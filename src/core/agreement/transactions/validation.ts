@@ -5,6 +5,8 @@
  * The attempt has locked all keys that it writes, and nobody reads or changes these before its outcome is known. So it
  * can take effect at any moment from now until its decision. Validation finds such a moment at which all checks hold.
  * What becomes of the checked keys afterwards does not matter.
+ *
+ * Each checked key is read once more with its value, so a transaction that has read tens of megabytes may time out.
  */
 
 import type { RequestTime } from "../../../util/request-time.js";

@@ -7,6 +7,9 @@
  *
  * So a batch costs messages per node, not per key, and still keeps every rule of a single request. `GroupingClock` does
  * the same for timers.
+ *
+ * The deletes and idempotent writes of a batch read first. They may time out without any effect if their states at one
+ * replica add up to more than twice `batchAnswerBytesMax`.
  */
 
 import { append } from "../../../util/long-lists.js";

@@ -3,6 +3,8 @@
  *
  * Requests are counted in windows of ten seconds, each in a sketch of bounded size (util/heavy-hitters.ts). Rates come from
  * the present window once half of it has passed, and from the one before it until then.
+ *
+ * Reports show keys as text, in which bytes that are not UTF-8 become U+FFFD.
  */
 
 import { bytesToMapKey } from "../../../util/bytes.js";

@@ -11,6 +11,9 @@
  * Step 3 mostly costs nothing, because all wall clocks have passed the stamp by then. Otherwise a member is asked to
  * raise its hybrid clock. If it does not respond, the clear waits until that member's wall clock has passed the stamp
  * (Spanner's commit wait). Nobody can raise the clock of a client, so the clear also waits for its own wall clock.
+ *
+ * A put at a low level can still be cleared if the clear does not know that its clock is behind: if the put was
+ * retried, if its node has a new disk or a clock that was set back, or if that node has never answered a ping in time.
  */
 
 import { compareBytes, MalformedBytes, NO_BYTES } from "../../../util/bytes.js";

@@ -4,6 +4,9 @@
  *
  * Each node does so alone, without tombstones or votes, because no replica takes such a record again. The notes of
  * core/replica/buckets/stored-buckets.ts are the queue, so a restart or a restored disk takes the work up again.
+ *
+ * An unreadable record blocks the purge until the disk is replaced. A corrupt key that spells the dropped name stays
+ * until the scrubber reaches it, and an agreed bucket stays while one of its records is corrupt at all replicas.
  */
 
 import { each } from "../../../util/each.js";

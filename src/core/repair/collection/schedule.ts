@@ -12,6 +12,8 @@
  * dealt with it can delete it, even if the record was written meanwhile.
  *
  * Whenever entries may be missing, a new *generation* begins, and schedule-walk.ts reads the records once.
+ *
+ * An entry that the disk loses without an error leaves its tombstone until then.
  */
 
 import { compareBytes, Reader, Writer, wordAt } from "../../../util/bytes.js";

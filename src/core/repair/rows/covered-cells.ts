@@ -3,6 +3,9 @@
  *
  * A replica stores such cells until it has purged them, and no peer needs them, because the mark says all about them. So
  * fetches and listings treat them as if they were purged already.
+ *
+ * While replicas purge at different rates, their sums differ, and a sync needlessly reads the cells that only some
+ * have.
  */
 
 import { equalBytes, MalformedBytes } from "../../../util/bytes.js";

@@ -6,6 +6,8 @@
  *
  * A step waits for its commit and for the throttle, and clients may write any number of cells meanwhile. So steps grow
  * by what is written while the purge is under way, or busy queues would outrun it.
+ *
+ * Tombstones that are kept for their idempotency keys stay, so each later clear of their range reads them again.
  */
 import { equalBytes } from "../../../util/bytes.js";
 import { type ClearMark, purgedCell } from "../../crdt/rows/clear-mark.js";

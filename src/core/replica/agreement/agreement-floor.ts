@@ -4,6 +4,9 @@
  * The floor also saves the sync of most promises. While cells are being prepared, the floor on the disk runs a little
  * ahead of the clock. A ballot below it may be promised in memory, because the next process will refuse all that this
  * promise forbids, and more.
+ *
+ * Replicas whose clocks were far ahead together keep their promises for that time. Until it has come, a majority must
+ * consist only of them or only of others, which a change of the layout may make impossible.
  */
 
 import { bytesToMapKey, Reader, Writer } from "../../../util/bytes.js";

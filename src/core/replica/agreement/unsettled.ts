@@ -2,6 +2,8 @@
  * Unsettled cells: those of an agreed bucket whose accepted state is ahead of their record at this replica. Such a
  * write may have been acknowledged, so listings and ranges name these cells, and the coordinator reads them by
  * consensus.
+ *
+ * Agreements are not ordered by bucket, so a listing also reads what other buckets have agreed on in the last minute.
  */
 
 import type { Storage, StoreEntry } from "../../ports.js";

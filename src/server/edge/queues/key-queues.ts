@@ -1,6 +1,8 @@
 /**
  * A queue for each key on which this node works. Redis' commands and DynamoDB's writes read a key, change it and write it
  * back, so those that come meanwhile wait here, and then share one read and one write.
+ *
+ * Writes over HTTP do not wait here. If they change a key without a pause, a slow script on it may get TRYAGAIN.
  */
 import { TransientMap } from "../../../util/transient-map.js";
 

@@ -7,6 +7,9 @@
  *
  * The way through a thread costs more than a cached read. So it is taken only while reads are found to wait for the disk,
  * and never for keys that were read lately. Threads start one at a time, get no work while reads are quick, and then end.
+ *
+ * The event loop still waits for the first slow reads, for rare ones among many quick ones, for the neighbouring pages
+ * that a write changes, and for the records of hints and of partitions that have moved away.
  */
 import type { Worker } from "node:worker_threads";
 import type { Log, Meter, Read } from "../../../core/ports.js";

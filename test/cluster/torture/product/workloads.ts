@@ -201,7 +201,7 @@ export class Workloads {
   /** Lets a client lose its connection during the write of a register or a cell, in this bucket if it has them. */
   private async breakConnection(wanted: Bucket, random: Random): Promise<void> {
     const { site } = this;
-    // "A client's copy of the clock is ahead … It then replaces the later value" (docs/known-problems.md).
+    // If clocks differ and nodes stamp the attempts, "a delayed attempt can replace a later value" (docs/guarantees.md).
     if (!site.script.workloads.includes("client") || site.script.steps.some(({ kind }) => kind === "clock")) return;
     const isRepeated = (each: Bucket) => this.mayUse("client", each) && REPEATED.includes(kindOf(each.settings));
     const bucket = [wanted, ...site.buckets.values()].find(isRepeated);
