@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { parse } from "yaml";
-import { type MurmurClient, MurmurError } from "../src/client/client.js";
+import { type Cell, type MurmurClient, MurmurError } from "../src/client/client.js";
 import { isTransient } from "../src/client/requests/retry.js";
 import type { TestCluster } from "../src/testing/start-cluster.js";
 import { murmur } from "./cli/harness.js";
@@ -25,6 +25,9 @@ const CODE = new Map([...`${RECIPES}\n${TUTORIAL}`.matchAll(FILE)].map(([, name 
 
 const NAMES = ["ada", "a/b", "a%2Fb", "__proto__", "Zoë 🎲", "..", " ?#&\n"];
 const ATTEMPTS_MAX = 3;
+const MINUTE_MS = 60_000;
+/** A key rejects new idempotency keys when it has twice as many, which a test can reach. */
+const KEPT_IDS_MAX = 100;
 
 /** The code of a page has no types. */
 type Functions = Awaited<ReturnType<typeof load>>;
@@ -76,6 +79,10 @@ function hammer<Item>(items: readonly Item[], call: (item: Item) => Promise<unkn
 
 function each<Item>(items: readonly Item[], call: (item: Item) => Promise<unknown>): Promise<unknown[]> {
   return Promise.all(items.map((item) => retried(() => call(item))));
+}
+
+function noonOfYesterday(): number {
+  return new Date().setUTCHours(-12, 0, 0, 0);
 }
 
 /** The case of each file. `own` is a name that no other round uses. */
@@ -167,9 +174,20 @@ const CASES: Record<string, (functions: Functions, own: string) => Promise<void>
     assert.deepEqual([sent.size, handled, await queues.countCells(own)], [NAMES.length + 20, sent, 0]);
   },
 
-  async "likes.mjs"({ likes, countLike }, own) {
-    await hammer([...NAMES, "x".repeat(300)], (eventId) => countLike(own, eventId));
-    assert.equal((await likes.count(own)).value, NAMES.length + 1);
+  async "usage.mjs"({ usage, keyOf, countEvent, usageOn, KEPT_MS }, own) {
+    const noon = noonOfYesterday();
+    const events = [...NAMES, "x".repeat(300)].map((id, at) => ({ id, time: noon + at * 20_000 }));
+    await hammer(events, (event) => countEvent(own, event));
+    assert.deepEqual(await each([own, `${own} unknown`], (it) => usageOn(it, noon)), [events.length, 0]);
+    const { cells } = await usage.range(keyOf(own, noon));
+    assert.deepEqual(
+      cells.map(({ sort, expiresAt }: Cell) => [sort, Number(expiresAt)]),
+      [0, 1, 2].map((minute) => [`12:0${minute}`, noon + minute * MINUTE_MS + KEPT_MS]),
+    );
+
+    const tooOld = noon - KEPT_MS;
+    await hammer(["late"], (id) => countEvent(own, { id, time: tooOld }));
+    assert.equal(await usageOn(own, tooOld), 0);
   },
 
   async "settings.mjs"({ settings, setTheme, mute }, own) {
@@ -233,6 +251,53 @@ const CASES: Record<string, (functions: Functions, own: string) => Promise<void>
     assert.deepEqual(await each([own, `${own}/a`, `${own}/none`], countPlayers), [NAMES.length, 1, 0]);
   },
 
+  async "unique.mjs"({ members, saveMember, claimAll }, own) {
+    const [old, fresh, late] = ["old", "fresh", "late"].map((name) => ({ email: `${name}@${own}` }));
+    const ofRound = async () => (await retried<string[]>(claimAll)).filter((id) => id.startsWith(own));
+    await each(["1", "2"], (id) => members.put(own + id, old));
+    const [duplicate, ...others] = await ofRound();
+    assert.ok(duplicate !== undefined && others.length === 0);
+    assert.equal(await retried(() => saveMember(`${own}3`, { email: `OLD@${own}` })), false);
+
+    const saves = await hammer(NAMES.slice(0, 3), (name) => saveMember(own + name, fresh));
+    assert.deepEqual(saves.map(String).sort(), ["false,false,false", "false,false,false", "true,true,true"]);
+
+    // Old writers move both members, and leave the first address claimed and the second one unclaimed.
+    await retried(() => members.put(duplicate, {}));
+    await retried(() => members.put(duplicate === `${own}1` ? `${own}2` : `${own}1`, late));
+    assert.deepEqual(await ofRound(), []);
+    assert.deepEqual(
+      [await retried(() => saveMember(duplicate, late)), await retried(() => saveMember(duplicate, old))],
+      [false, true],
+    );
+  },
+
+  async "tenants.mjs"({ prefixOf, isOpen, deleteTenant }, own) {
+    const tenants = [`${own}-t1`, `${own}-t10`, `${own}-t1/b`];
+    const [customers, settings, usage] = [db.bucket("customers"), db.bucket("settings"), db.bucket("usage")];
+    await each(tenants, async (tenant) => {
+      const key = `${prefixOf(tenant)}🎲`;
+      await customers.put(key, {});
+      await settings.editMap(key, { set: { theme: "dark" } });
+      await usage.add(key, 1, { sort: "12:00" });
+    });
+
+    await hammer(tenants.slice(0, 1), deleteTenant);
+    const stateOf = async (tenant: string) => {
+      const key = `${prefixOf(tenant)}🎲`;
+      return [
+        await isOpen(tenant),
+        await customers.exists(key),
+        await settings.exists(key),
+        (await usage.countCells(key)) > 0,
+      ];
+    };
+    assert.deepEqual(
+      await each(tenants, stateOf),
+      [false, true, true].map((isKept) => Array(4).fill(isKept)),
+    );
+  },
+
   async "chat.mjs"({ createChat, newMessageId }, own) {
     const chat = createChat(db);
     const emails = [1, 2, 3].map((number) => `${own}${number}@example.org`);
@@ -275,7 +340,10 @@ async function sellThroughOutbox(own: string): Promise<void> {
 before(async () => {
   const { buckets } = parse(CODE.get("cluster.yaml") as string);
   const ofOutbox = { orders: { writes: "agreed" }, pending: { type: "set" } };
-  cluster = await startCluster({ nodes: 3, buckets: { ...buckets, ...ofOutbox } }, DETECTS_FAILURES_SLOWLY);
+  cluster = await startCluster(
+    { nodes: 3, buckets: { ...buckets, ...ofOutbox }, limits: { keptIdsMax: KEPT_IDS_MAX } },
+    DETECTS_FAILURES_SLOWLY,
+  );
   for (const [, words = ""] of RECIPES.matchAll(/^npx murmur ((?:bucket|index) create .*)/gm)) {
     const { code, stderr } = await murmur([...words.split(" "), "--config", cluster.file]);
     assert.equal(code, 0, stderr);
@@ -310,6 +378,27 @@ test("players who have a score make a better one while a node hangs, and no call
 
   for (const { value } of await scores.getMany(players.map((player) => `chess/${player}`)))
     assert.equal(value.points, 20);
+});
+
+test("events are counted once while a node is down, long after a single counter has filled up", async (context) => {
+  const { usage, countEvent, usageOn } = functionsOf("usage.mjs");
+  const noon = noonOfYesterday();
+  const minutes = [0, 1, 2, 3, 4, 5].map((minute) =>
+    Array.from({ length: KEPT_IDS_MAX }, (_, at) => ({ id: `${minute}/${at}`, time: noon + minute * MINUTE_MS + at })),
+  );
+  context.after(() => cluster.reset());
+  await cluster.kill("n3");
+
+  const inOneCell = ({ id }: { id: string }) => usage.add("outage", 1, { sort: "day", idempotencyKey: id });
+  await assert.rejects(
+    async () => {
+      for (const events of minutes) await each(events, inOneCell);
+    },
+    { code: "too-many-ids" },
+  );
+
+  for (const events of [...minutes, ...minutes]) await each(events, (event) => countEvent("outage", event));
+  assert.equal(await usageOn("outage", noon), minutes.flat().length);
 });
 
 test("three servers compete for new keys as a node begins to hang, and no call is refused", async (context) => {
