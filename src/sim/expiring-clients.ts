@@ -1,9 +1,9 @@
 /**
  * Clients of counters, sets and maps with a sliding expiry.
  *
- * As in redis-clients.ts, most writes of a key go through one node at QUORUM, and the others through any node at a low
- * level, which may have missed the extensions. Some writes are touches, and some have an id. Those with an id are sent again
- * later, also while all other writes pause, and must then neither extend the key nor revive it.
+ * Writes go through any node. So the majority keeps a key alive, while a node that is cut off misses the extensions, and
+ * begins new lives at a low level. Some writes are touches, and some have an id. Those with an id are sent again later, also
+ * while all other writes pause, and must then neither extend the key nor revive it.
  */
 
 import type { BucketConfig } from "../core/config/cluster.js";
@@ -41,8 +41,6 @@ interface Key {
   readonly number: number;
   readonly type: Type;
   readonly ttlMs: number;
-  /** The node that gets most of its writes. */
-  readonly home: NodeId;
   readonly writes: Write[];
   pausedUntilMs: number;
 }
@@ -53,7 +51,7 @@ const TTLS_MS = [1500, 3000, 40_000];
 const PAUSE_MS = 5000;
 const TIMEOUT_MS = 400;
 const LAST_TIMEOUT_MS = 5000;
-const LOW_LEVELS: readonly Level[] = ["ONE", "ONE", "LOCAL_QUORUM"];
+const LEVELS: readonly Level[] = ["QUORUM", "QUORUM", "QUORUM", "ONE", "ONE", "LOCAL_QUORUM"];
 const KINDS: readonly Write["kind"][] = ["plain", "plain", "with an id", "touch"];
 /** The elements are so long that a few of them make a collection stay in its bytes. */
 const PADDING = " ".repeat(100);
@@ -63,10 +61,9 @@ export class ExpiringClients {
   private calls = 0;
 
   constructor(private readonly host: ClientHost) {
-    const { random, cluster } = host;
-    this.keys = shuffled(random, TYPES).map((type, index) => {
-      const [ttlMs, home] = [TTLS_MS[index] as number, pick(random, cluster.members)];
-      return { number: FIRST_NUMBER + index, type, ttlMs, home, writes: [], pausedUntilMs: 0 };
+    this.keys = shuffled(host.random, TYPES).map((type, index) => {
+      const ttlMs = TTLS_MS[index] as number;
+      return { number: FIRST_NUMBER + index, type, ttlMs, writes: [], pausedUntilMs: 0 };
     });
   }
 
@@ -77,10 +74,9 @@ export class ExpiringClients {
     const nowMs = cluster.clock.wallMs();
     if (happens(random, 0.3)) return this.read(key, node, pick(random, ["QUORUM", "ALL"] as const));
     if (happens(random, 0.1)) return this.replay(key, node);
-    if (happens(random, 0.01)) key.pausedUntilMs = nowMs + PAUSE_MS;
+    if (happens(random, 0.005)) key.pausedUntilMs = nowMs + PAUSE_MS;
     if (nowMs < key.pausedUntilMs) return;
-    if (happens(random, 0.2)) this.write(key, node, pick(random, LOW_LEVELS));
-    else this.write(key, key.home, "QUORUM");
+    this.write(key, node, pick(random, LEVELS));
   }
 
   /** Reads each key from all its replicas, which also finds damaged copies. Returns the first failure, if any. */
