@@ -50,9 +50,9 @@ export const FEED_MUTANTS: readonly DirectedMutant[] = [
     edits: [
       {
         file: "core/feed/feed.js",
-        find: "place: cursor && placeOf(cursor, node)",
+        find: "place = cursor && placeOf(cursor, node)",
         replace:
-          "place: cursor && { ...placeOf(cursor, node), position: Math.max(...cursor.places.map((each) => each.position)) }",
+          "place = cursor && { ...placeOf(cursor, node), position: Math.max(...cursor.places.map((each) => each.position)) }",
       },
       { file: RESPONSES, find: "position: place.position, isExact: true", replace: "position: place.position" },
     ],
