@@ -8,8 +8,9 @@
 
 import type { Level } from "../../core/config/limits.js";
 import type { Sender } from "../../core/coordinator/repeated-write.js";
-import { failureBeforeSending } from "../../core/coordinator/requests.js";
-import { EMPTY_CONTEXT, highestTimeUs, lastStampOf } from "../../core/crdt/causal-context.js";
+import { failureBeforeSending, type WriteRequest } from "../../core/coordinator/requests.js";
+import { NO_VERSION } from "../../core/crdt/agreement/agreed.js";
+import { type Context, EMPTY_CONTEXT, highestTimeUs, lastStampOf } from "../../core/crdt/causal-context.js";
 import { bytesOfView, type Content, ceilingRemedy, type View } from "../../core/crdt/lattice.js";
 import type { Delete, Op, Put } from "../../core/crdt/operation.js";
 import { withRepeats } from "../../core/crdt/redis/redis-dependent-edits.js";
@@ -26,6 +27,7 @@ import type { CommandStep } from "./command.js";
 import { type DeferredReply, Draft } from "./draft.js";
 import { timeOfDraft } from "./draft-time.js";
 import type { Target } from "./keyspace.js";
+import { LastVersions } from "./last-versions.js";
 import { conflictErrors, FailureRefusal, type NodeRequests } from "./node-requests.js";
 import { asRefusal, Refusal, type Reply, sizeOf } from "./reply.js";
 import { keepPart } from "./reply-room.js";
@@ -70,9 +72,12 @@ interface Worked {
   readonly replies: (DeferredReply[] | undefined)[];
 }
 
+type Replies = (Reply[] | undefined)[];
+
 export class KeyChanges {
   readonly tickets: KeyTickets;
   readonly slices: TimeSlices = new TimeSlices();
+  private readonly lastVersions = new LastVersions();
   private readonly largeKeys: LargeKeyWarnings;
 
   constructor(
@@ -89,23 +94,46 @@ export class KeyChanges {
    * Runs jobs that all have the same levels. Returns for each job the replies of its steps, or undefined if its watched
    * key has changed. If the replies are large, only the first jobs are run, and the result is shorter than `jobs`.
    */
-  make(target: Target, jobs: readonly Job[]): Promise<(Reply[] | undefined)[]> {
+  make(target: Target, jobs: readonly Job[]): Promise<Replies> {
     if (target.kind !== "agreed" || jobs[0]?.write === undefined) return this.tryOnce(target, jobs);
     const place = this.tickets.begin([target.id]);
     const timeoutMs = this.edge.limits.requestDeadlineMs;
     return retryConflicts({ place, timeoutMs, pauseMs: PAUSE_MS, errors: CONFLICTS }, () => this.tryOnce(target, jobs));
   }
 
-  private async tryOnce(target: Target, jobs: readonly Job[]): Promise<(Reply[] | undefined)[]> {
+  private async tryOnce(target: Target, jobs: readonly Job[]): Promise<Replies> {
     const { read, write, claim } = jobs[0] as Job;
+    const isAgreed = target.kind === "agreed";
+    const overwrites = isAgreed && jobs.every(isBlind);
+    const last = overwrites ? this.lastVersions.of(target.id) : undefined;
+    const unread = last && (await this.tryUnread(target, jobs, last));
+    if (unread !== undefined) return unread;
+
     const view = read === undefined ? UNREAD : await this.requests.read(target, read, claim);
+    if (isAgreed && write === undefined) this.lastVersions.onRead(target.id, view.context);
+    const seen = overwrites ? UNREAD : view;
     const { draft, replies } =
-      isLargeCollection(view) || jobs.some(hasScript)
-        ? await this.workInSlices(target, view, jobs)
-        : this.work(target, view, jobs);
+      isLargeCollection(seen) || jobs.some(hasScript)
+        ? await this.workInSlices(target, seen, jobs)
+        : this.work(target, seen, jobs);
     if (write !== undefined && draft.needsWrite) await this.save(target, write, draft, view, senderOf(jobs));
     for (const { steps } of jobs.slice(0, replies.length)) this.counts.countReads(steps, draft);
-    return replies.map((later) => later?.map((reply) => (typeof reply === "function" ? reply() : reply)));
+    return settled(replies);
+  }
+
+  /** Runs blind jobs on an agreed key that probably has this version. Returns undefined if it has not. */
+  private async tryUnread(target: Target, jobs: readonly Job[], context: Context): Promise<Replies | undefined> {
+    const { draft, replies } = this.work(target, UNREAD, jobs);
+    // To be absent is not enough, because the key may have been set and deleted since.
+    const condition = { kind: "unchanged", version: lastStampOf(context) ?? NO_VERSION } as const;
+    try {
+      await this.saveAgreed(target, (jobs[0] as Job).write as Level, draft, { context, condition }, senderOf(jobs));
+      return settled(replies);
+    } catch (thrown) {
+      if (!CONFLICTS.isConflict(thrown)) throw thrown;
+      this.lastVersions.onOutdated(target.id);
+      return undefined;
+    }
   }
 
   private work(target: Target, view: View, jobs: readonly Job[]): Worked {
@@ -156,7 +184,7 @@ export class KeyChanges {
   private save(target: Target, level: Level, draft: Draft, view: View, sender: Sender): Promise<unknown> | undefined {
     if (target.kind === "redis") return this.saveEdits(target, level, draft, sender);
     if (target.kind === "register") return this.saveRegister(target, level, draft, view, sender);
-    return draft.changes.length === 0 ? undefined : this.saveAgreed(target, level, draft, view, sender);
+    return this.saveAgreed(target, level, draft, baseOf(view), sender);
   }
 
   private async saveEdits(target: Target, level: Level, draft: Draft, sender: Sender): Promise<void> {
@@ -177,22 +205,15 @@ export class KeyChanges {
   }
 
   /** Writes an agreed key if it is still as it was read. */
-  private saveAgreed(
-    target: Target,
-    level: Level,
-    draft: Draft,
-    { contents, context }: View,
-    sender: Sender,
-  ): Promise<unknown> {
-    const op = this.agreedOp(target, draft);
-    const version = contents.length === 0 ? undefined : lastStampOf(context);
-    const condition = version === undefined ? ABSENT : { kind: "versions" as const, versions: [version] };
-    return this.requests.write(target, level, {
-      op,
-      context,
-      condition,
+  private async saveAgreed(target: Target, level: Level, draft: Draft, base: Base, sender: Sender): Promise<void> {
+    if (draft.changes.length === 0) return;
+    const { context } = await this.requests.write(target, level, {
+      op: this.agreedOp(target, draft),
+      context: base.context,
+      condition: base.condition,
       sender: isPlainSet(draft) ? sender : undefined,
     });
+    this.lastVersions.onWritten(target.id, context);
   }
 
   /** The operation that stores a draft in an agreed bucket. `isTight` asks for the form with the fewest bytes. */
@@ -254,6 +275,22 @@ export class KeyChanges {
 
 const DELETE: Delete = { kind: "delete" };
 const ABSENT = { kind: "absent" } as const;
+
+/** The version that a write of an agreed key replaces, and the condition that the key still has it. */
+type Base = Pick<WriteRequest, "context" | "condition">;
+
+function baseOf({ contents, context }: View): Base {
+  const version = contents.length === 0 ? undefined : lastStampOf(context);
+  return { context, condition: version === undefined ? ABSENT : { kind: "versions", versions: [version] } };
+}
+
+function isBlind({ steps, watched }: Job): boolean {
+  return watched === undefined && steps.every(({ use }) => use.isBlind);
+}
+
+function settled(replies: Worked["replies"]): Replies {
+  return replies.map((later) => later?.map((reply) => (typeof reply === "function" ? reply() : reply)));
+}
 
 function valueInView({ contents: [content], collection, indexed }: View): Value | undefined {
   if (collection !== undefined && "toValue" in collection) return collection.toValue();
