@@ -8,22 +8,11 @@ import { type Circumstances, type Result, UNKNOWN_BUILD } from "../shared/report
 export const PUBLISHED = {
   tail: "",
   "mild-faults": "",
-  limping: "--rounds 2",
-  chores: "--keys 60000",
   neighbours: "--rounds 3",
-  peers:
-    "--stores cassandra --rows read-one/16,read-quorum/16,write-one/1,write-one/16,write-quorum/1,write-quorum/16,ycsb-a/16,stall",
   calls: "--stores cassandra",
-  release: "--rounds 2",
   size: "--stores cassandra --from 1000000",
   agreed: "--stores etcd --rows cas-new,put-sustained",
   transactions: "--stores etcd --rows create-10,shared-2/16,shared-10/16",
-  sessions: "",
-  redis: "",
-  dynamodb: "",
-  archive: "",
-  rewind: "",
-  soak: "--minutes 9",
 } as const;
 
 export type Name = keyof typeof PUBLISHED;

@@ -8,18 +8,15 @@ import type { Sample } from "../../bench/chores/round.js";
 import { failuresOf, rowOf } from "../../bench/chores/table.js";
 import { isCurrent, resultsIn } from "../../bench/figures/results.js";
 import {
-  archiveTable,
-  choresTable,
   comparison,
   headlineCalls,
-  headlineNeighbours,
   headlineTail,
+  neighboursTable,
   ratesOf,
-  releaseTable,
   SECTIONS,
 } from "../../bench/figures/tables.js";
 import { collectRuns, REASONS, refusalsText } from "../../bench/shared/refusals.js";
-import { UNKNOWN_BUILD } from "../../bench/shared/report.js";
+import { type Row, UNKNOWN_BUILD } from "../../bench/shared/report.js";
 import { spreadOf } from "../../bench/shared/spread.js";
 import { FAULT_TEXTS } from "../../src/cli/bench/own-cluster.js";
 import { Tally } from "../../src/testing/load/tally.js";
@@ -34,17 +31,17 @@ const measured = {
   loadAverage: 0,
   quick: false,
 };
-const result = { name: "peers", title: "", command: "", columns: [], rows: [{}], notes: [], measured };
+const result = { name: "agreed", title: "", command: "", columns: [], rows: [{}], notes: [], measured };
 
 test("a section needs full runs of one committed build on a quiet machine, whatever their outcome", (t) => {
   const folder = mkdtempSync(join(tmpdir(), "murmur-figures-"));
   t.after(() => rmSync(folder, { recursive: true }));
   const save = (name: string, value: object) => writeFileSync(join(folder, `${name}.json`), JSON.stringify(value));
-  const names = ["soak", "size"] as const;
-  assert.throws(() => resultsIn(folder, names), /soak: there is no result/);
-  for (const name of names) save(name, { ...result, command: `npm run bench -- ${name} --minutes 9`, hasFailed: true });
+  const names = ["neighbours", "size"] as const;
+  assert.throws(() => resultsIn(folder, names), /neighbours: there is no result/);
+  for (const name of names) save(name, { ...result, command: `npm run bench -- ${name} --rounds 3`, hasFailed: true });
   assert.deepEqual(Object.keys(resultsIn(folder, names)), names);
-  assert.ok(isCurrent(folder, "soak", measured));
+  assert.ok(isCurrent(folder, "neighbours", measured));
   assert.ok(!isCurrent(folder, "size", measured), "a run with other options is measured again");
   for (const [change, objection] of [
     [{ measured: { ...measured, build: "def" } }, /size: its build is def, and not abc$/],
@@ -59,33 +56,30 @@ test("a section needs full runs of one committed build on a quiet machine, whate
 });
 
 test("a comparison names the store that is ahead in every round, and needs its peer", () => {
-  const ratios = { "read-one/16": [0.5, 0.6, 0.9], "write-one/1": [0.9, 1.2, 1.3], "ycsb-a/16": [1.1, 1.2, 1.3] };
+  const ratios = { "cas-new/16": [0.5, 0.6, 0.9], "create-10/1": [0.9, 1.2, 1.3], "shared-2/16": [1.1, 1.2, 1.3] };
   const rows = Object.entries(ratios).map(([row, each]) => ({ row, "calls/s": 1200, "of etcd": spreadOf(each) }));
   const theirs = rows.map(({ row }) => ({ row, store: "etcd", "calls/s": spreadOf([900, 1000, 2000]) }));
-  const peers = { ...result, rows, more: [{ ...result, rows: theirs }] };
-  assert.deepEqual(comparison("etcd", ratesOf(peers, "etcd")).split("\n").slice(2, -1), [
-    "| reads at ONE, 16 in flight | 1,200 | 1,000 | 0.60 | 0.50 | 0.90 | etcd |",
-    "| writes at ONE, 1 in flight | 1,200 | 1,000 | 1.20 | 0.90 | 1.30 | within the noise |",
-    "| YCSB A, 16 in flight | 1,200 | 1,000 | 1.20 | 1.10 | 1.30 | MurmurDB |",
+  const agreed = { ...result, rows, more: [{ ...result, rows: theirs }] };
+  assert.deepEqual(comparison("etcd", ratesOf(agreed, "etcd")).split("\n").slice(2, -1), [
+    "| compare-and-set of new keys, 16 in flight | 1,200 | 1,000 | 0.60 | 0.50 | 0.90 | etcd |",
+    "| transactions that create ten keys, 1 in flight | 1,200 | 1,000 | 1.20 | 0.90 | 1.30 | within the noise |",
+    "| transfers among 2 of 20 keys, 16 in flight | 1,200 | 1,000 | 1.20 | 1.10 | 1.30 | MurmurDB |",
   ]);
-  assert.throws(() => ratesOf(peers, "Cassandra"), /peers: read-one\/16 has no ratio to Cassandra/);
+  assert.throws(() => ratesOf(agreed, "Cassandra"), /agreed: cas-new\/16 has no ratio to Cassandra/);
 });
 
-test("the table beside the last release has the CPU time of lone requests, and lacks the rows that do not count", () => {
-  const names = ["os/read-quorum/1", "os/write-quorum/1", "synced/write-one/16"];
-  const rows = names.map((row) => ({ row, "calls/s": 90, "of 0.5.0": spreadOf([0.8, 0.9, 0.95]) }));
-  const details = names.flatMap((row) => [
-    { row, store: "this build", "servers us": 500 },
-    { row, store: "0.5.0", "calls/s": 100, "servers us": 480 },
+test("the table beside a heavy caller has only this build, with the range of its rounds", () => {
+  const columns = ["row", "build", "light p99, ms"].map((name) => ({ name }));
+  const rows = [
+    { row: "a load", build: "this build", "light p99, ms": spreadOf([43, 61, 412]) },
+    { row: "a load", build: "0.7.0", "light p99, ms": spreadOf([2000]) },
+  ];
+  assert.deepEqual(neighboursTable({ ...result, columns, rows }).split("\n"), [
+    "| beside | light p99, ms |",
+    "| --- | --- |",
+    "| a load | 61 (43 to 410) |",
+    "",
   ]);
-  const leftOut = [{ row: "os/write-quorum/1", store: "0.5.0", reason: REASONS.cold }];
-  const text = releaseTable({ ...result, rows, leftOut, more: [{ ...result, rows: details }] });
-  assert.deepEqual(text.match(/^.*in flight.*$/gm), [
-    "| reads at QUORUM, 1 in flight | 90 | 100 | 0.90 | 0.80 | 0.95 | 0.5.0 |",
-    "| writes at ONE, 16 in flight, with fsync | 90 | 100 | 0.90 | 0.80 | 0.95 | 0.5.0 |",
-    "| reads at QUORUM, 1 in flight | 500 | 480 |",
-  ]);
-  assert.throws(() => releaseTable(result), /no ratio to the last/);
 });
 
 test("the README tells wins, ties and losses, and no figure that does not count", () => {
@@ -109,15 +103,6 @@ test("the README tells wins, ties and losses, and no figure that does not count"
     "",
   ]);
 
-  const lightOf = (build: string, p99Ms: number, failed: number) => ({
-    build,
-    "light p99, ms": spreadOf([p99Ms]),
-    "failed light calls": failed,
-  });
-  const lights = [lightOf("this build", 412, 0), lightOf("0.7.0", 2000, 90), lightOf("this build", 57, 3)];
-  assert.match(headlineNeighbours({ ...result, rows: lights }), /57 to 410 ms\W.* and 3 of its calls failed/);
-  assert.match(headlineNeighbours({ ...result, rows: lights.slice(0, 2) }), /and none of its calls failed/);
-
   const tails = [180, 57.9].map((ms) => ({
     fault: FAULT_TEXTS.stall,
     "p99.9 ms": spreadOf([ms]),
@@ -140,29 +125,6 @@ test("refused runs are repeated up to a bound, and counted", async () => {
   assert.deepEqual([runs, refusalsText("run", refused)], [[1], "Refused: 3 runs, because the machine was too busy."]);
 });
 
-test("the table of the archive has each figure beside its reference, with the spread of their ratio", () => {
-  const ratio = spreadOf([0.8, 0.9, 0.95]);
-  const rates = ["writes", "transactions"].flatMap((load) => [
-    { what: `${load}, archive off`, "a second": 100 },
-    { what: `${load}, archive on`, "a second": 90, "of the rate without": ratio },
-  ]);
-  const rows = [
-    { step: "import", seconds: 2 },
-    { step: "rewind", seconds: 60, "of the import": spreadOf([20, 30, 40]) },
-    { step: "rewind --until", seconds: 20, "of the import": spreadOf([5, 10, 15]) },
-    { backup: "none", "p99 ms": 10 },
-    { backup: "running", "p99 ms": 20, "of that without": spreadOf([1, 2, 3]) },
-  ];
-  const table = archiveTable({ ...result, rows: rates }, { ...result, title: "A rewind of 1 of 100 keys", rows });
-  assert.deepEqual(table.trim().split("\n").slice(2), [
-    "| writes a second with the archive | 90 | without it | 100 | 0.90 | 0.80 | 0.95 |",
-    "| transactions a second with the archive | 90 | without it | 100 | 0.90 | 0.80 | 0.95 |",
-    "| p99 while a node backs itself up, ms | 20 | no backup | 10 | 2 | 1 | 3 |",
-    "| a rewind of 1 of 100 keys, s | 60 | the import that damaged them | 2 | 30 | 20 | 40 |",
-    "| the same with `--until`, s | 20 | the import that damaged them | 2 | 10 | 5 | 15 |",
-  ]);
-});
-
 test("a chore's p99 is compared with the control of its own round and build, and failures add up", () => {
   const sampleOf = (row: string, build: string, p99Ms: number): Sample => {
     const tally = new Tally(1);
@@ -181,16 +143,11 @@ test("a chore's p99 is compared with the control of its own round and build, and
   ];
   const cases = CASES.filter(({ name }) => samples.some(({ row }) => row === name));
   const rows = cases.flatMap((each) => ["this build", "0.7.0"].map((build) => rowOf(samples, each, build)));
-  assert.deepEqual(
-    choresTable({ ...result, rows })
-      .trim()
-      .split("\n")
-      .slice(4),
-    [
-      "| an import | 0.8.0 | 20 (10 to 40) | 4 | 40 (20 to 80) | 4 | 0 | 9 |",
-      "|  | 0.7.0 | 160 (40 to 160) | 32 | 320 (80 to 320) | 32 | 2 | 9 |",
-    ],
-  );
+  const figuresOf = (row: Row) => [row.build, row["gets, of busy cores"], row["puts, of busy cores"], row.failed];
+  assert.deepEqual(rows.filter(({ row }) => row === "import").map(figuresOf), [
+    ["this build", spreadOf([4, 4, 0.5]), spreadOf([4, 4, 0.5]), 0],
+    ["0.7.0", spreadOf([8, 32, 32]), spreadOf([8, 32, 32]), 2],
+  ]);
   assert.deepEqual(failuresOf({ ...sampleOf("import", "0.7.0", 160), failure: "exit code 1" }), [
     "FAILED in a round of import, 0.7.0: 1 of the application's requests, overloaded.",
     "FAILED in a round of import, 0.7.0: the chore, exit code 1",
