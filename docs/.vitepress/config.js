@@ -80,7 +80,7 @@ const vueOfThisPackage = {
  * Ranks the changelog and the release notes below every page about today's product. The browser gets only the text of
  * this function, so it can use no other name of this file.
  */
-const historyLast = (address) => (/\/(CHANGELOG\.html|docs\/releases\/)/.test(address) ? 1e-6 : 1)
+const historyLast = (address) => (address.includes('/CHANGELOG.html') ? 1e-6 : 1)
 
 export default defineConfig({
   title: 'MurmurDB',
