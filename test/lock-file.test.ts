@@ -11,7 +11,7 @@ const checkout = new URL("../../", import.meta.url);
 test("after npm has saved the lock file, it again says that SQLite has nothing to build", (context) => {
   const clone = mkdtempSync(join(tmpdir(), "murmur-lock-file-"));
   context.after(() => rmSync(clone, { recursive: true }));
-  for (const name of ["build.mjs", "tsconfig.json"]) cpSync(new URL(name, checkout), join(clone, name));
+  for (const name of ["scripts/build.mjs", "tsconfig.json"]) cpSync(new URL(name, checkout), join(clone, name));
   const committed = readFileSync(new URL("package-lock.json", checkout), "utf8");
   const saved = JSON.parse(committed, (field, value) => (field === "gypfile" ? undefined : value));
   saved.packages["node_modules/better-sqlite3"].hasInstallScript = true;
@@ -19,7 +19,7 @@ test("after npm has saved the lock file, it again says that SQLite has nothing t
   writeFileSync(file, JSON.stringify(saved));
 
   const env = { ...process.env, npm_lifecycle_event: "dependencies" };
-  execFileSync(process.execPath, ["build.mjs"], { cwd: clone, env });
+  execFileSync(process.execPath, ["scripts/build.mjs"], { cwd: clone, env });
 
   assert.equal(readFileSync(file, "utf8"), committed);
   for (const name of ["better-sqlite3", "better-sqlite3-13"]) {

@@ -9,7 +9,7 @@ import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-const root = dirname(fileURLToPath(import.meta.url))
+const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const command = join(root, 'dist/src/cli/main.js')
 const { npm_lifecycle_event: event, npm_execpath: npm, MURMUR_INSTALLS: isWithinInstall } = process.env
 
@@ -27,13 +27,13 @@ function build() {
   const compile = (project) =>
     spawnSync(process.execPath, [join(typescript, 'bin/tsc'), '-p', join(root, project)], { stdio: 'inherit' }).status ?? 1
   // The pages come second: they take the types of the API from what is compiled.
-  const status = compile('tsconfig.json') || compile('tsconfig.web.json')
+  const status = compile('tsconfig.json') || compile('scripts/tsconfig.web.json')
   if (status !== 0) return status
   completePages()
   chmodSync(command, 0o755)
   // Only other projects need the client in CommonJS.
   if (event !== 'prepare' && event !== 'build:cjs') return 0
-  const cjsStatus = compile('tsconfig.cjs.json')
+  const cjsStatus = compile('scripts/tsconfig.cjs.json')
   if (cjsStatus === 0) writeFileSync(join(root, 'dist/cjs/package.json'), JSON.stringify({ type: 'commonjs' }))
   return cjsStatus
 }

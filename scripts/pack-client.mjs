@@ -9,7 +9,7 @@ import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 
-const root = dirname(fileURLToPath(import.meta.url))
+const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const server = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 
 const DEPENDENCIES = ['murmurhash3js']
