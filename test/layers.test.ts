@@ -12,7 +12,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   sim: ["client/sessions", "core", "util"],
   api: ["core", "util"],
   server: ["api", "core", "util"],
-  client: ["core/crdt", "core/ring", "util"],
+  client: ["api/wire", "core/crdt", "core/ring", "util"],
   testing: ["server", "client", "api", "core", "util"],
   // A browser loads only the files of web/. The pages take types from `#built/`, and the files of COPIES_FOR_PAGES.
   web: [],
@@ -80,8 +80,9 @@ function faultsOf(file: string, text: string): string[] {
       return PURE.includes(top) ? PURE_PACKAGES.includes(target) : top !== "web" || !target.startsWith("node:");
     }
     const path = posix.join(posix.dirname(file), target);
-    // The client's package has no zod, so it takes only types from the rest of the contract.
-    if (top === "client" && path.startsWith("api/"))
+    // The client's package has no zod, so it takes only the wire protocol and types from the rest of the contract.
+    if (file.startsWith("api/wire/")) return path.startsWith("api/wire/") || path.startsWith("util/");
+    if (top === "client" && path.startsWith("api/") && !path.startsWith("api/wire/"))
       return statement.startsWith("import type ") || API_FOR_CLIENT.includes(path);
     if (!path.startsWith(`${top}/`)) return allowed.some((folder) => path.startsWith(`${folder}/`));
     if (top === "server") return mayImportInServer(file, path);

@@ -4,9 +4,6 @@
  */
 import { Agent, type IncomingMessage, request, type Server } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
-import { CLIENT_LIMITS } from "../../src/client/limits.js";
-import { withPath } from "../../src/server/http/server/direct-requests.js";
-import { FrameParser, packFrames } from "../../src/util/frames.js";
 import {
   CANCEL,
   decodeKeyedRequest,
@@ -15,7 +12,10 @@ import {
   isKeyedRequest,
   type KeyedRequest,
   type RequestMessage,
-} from "../../src/util/request-frames.js";
+} from "../../src/api/wire/request-frames.js";
+import { CLIENT_LIMITS } from "../../src/client/limits.js";
+import { withPath } from "../../src/server/http/server/direct-requests.js";
+import { FrameParser, packFrames } from "../../src/util/frames.js";
 
 const BYTES_MAX = 1e6;
 /** Without it, each response would say that the node closes the connection. */

@@ -8,9 +8,9 @@ import { createRequire, syncBuiltinESMExports } from "node:module";
 import { trace } from "@opentelemetry/api";
 import { HttpInstrumentation } from "@opentelemetry/instrumentation-http";
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-node";
+import { FRAMES_PATH } from "../../src/api/wire/request-frames.js";
 import { MurmurClient } from "../../src/client/client.js";
 import { traceCalls } from "../../src/client/tracing/opentelemetry.js";
-import { FRAMES_PATH } from "../../src/util/request-frames.js";
 import { murmur } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
 

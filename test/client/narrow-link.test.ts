@@ -6,12 +6,12 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Duplex } from "node:stream";
 import { type TestContext, test } from "node:test";
+import { decodeRequest, encodeResponse } from "../../src/api/wire/request-frames.js";
 import type { Download, HttpRequest, Sent } from "../../src/client/connection/messages.js";
 import { Pool } from "../../src/client/connection/pool.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import { type Flow, redundantFlows } from "../../src/client/requests/downloads.js";
 import { FrameParser, packFrames } from "../../src/util/frames.js";
-import { decodeRequest, encodeResponse } from "../../src/util/request-frames.js";
 import { eventually } from "../eventually.js";
 import { type Call, Scene } from "./simulated-nodes.js";
 

@@ -1,11 +1,11 @@
 /** Transactions through the client, the route and `murmur transact`, on a real node; lost responses, on fake ones. */
 import assert from "node:assert/strict";
 import { after, before, describe, type TestContext, test } from "node:test";
+import { UNDER_WAY_MAX } from "../../src/api/wire/request-frames.js";
 import { MurmurClient, type TransactItems, type Transaction } from "../../src/client/client.js";
 import { CallWindow } from "../../src/client/conditional/call-window.js";
 import { PendingRequest, Pool } from "../../src/client/connection/pool.js";
 import { ContendedKeys } from "../../src/client/transactions/contended-keys.js";
-import { UNDER_WAY_MAX } from "../../src/util/request-frames.js";
 import { murmur } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";

@@ -1,9 +1,10 @@
 /**
  * The place from which an export goes on, as `--after` and the file of `--resume` give it: a page token of the bucket.
  */
+
+import { pageToken } from "../../api/wire/page-token.js";
 import { orderedToken } from "../../core/replica/storage-keys.js";
 import { tokenOf } from "../../util/hash.js";
-import { pageToken } from "../../util/page-token.js";
 import { usage } from "../exit.js";
 
 /**

@@ -4,7 +4,7 @@
  */
 
 import { PASSED_OPTIONS, passedNames } from "../../api/passed-options.js";
-import { bareVersion } from "../../util/etag.js";
+import { bareVersion } from "../../api/wire/etag.js";
 import { keyPath } from "../../util/network.js";
 import type { ClusterRequest } from "../connection/cluster.js";
 import { usage } from "../exit.js";

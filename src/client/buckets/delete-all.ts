@@ -5,8 +5,8 @@
  * whether a key is gone, so the call cannot succeed while a key that it has seen is still there.
  */
 
+import { positionIn } from "../../api/wire/page-token.js";
 import { equalJitterMs } from "../../util/backoff.js";
-import { positionIn } from "../../util/page-token.js";
 import { fraction } from "../../util/seeded-random.js";
 import { checkText, levelsOf, NO_LEVELS } from "../checks/arguments.js";
 import { checkOptions } from "../checks/option-checks.js";

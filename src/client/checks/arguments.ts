@@ -4,8 +4,8 @@
  */
 
 import { setMaxListeners } from "node:events";
+import { bareVersion } from "../../api/wire/etag.js";
 import { utf8 } from "../../util/bytes.js";
-import { bareVersion } from "../../util/etag.js";
 import { isLocalUrl } from "../../util/network.js";
 import type { Random } from "../../util/seeded-random.js";
 import { looksLikeMilliseconds, STAMP_UNIT_REFUSAL } from "../../util/stamp-unit.js";

@@ -3,9 +3,9 @@
  */
 
 import type { IncomingHttpHeaders } from "node:http";
-import type { KeyResult } from "../../util/direct-responses.js";
+import type { KeyResult } from "../../api/wire/direct-responses.js";
+import type { KeyedTarget } from "../../api/wire/request-frames.js";
 import { WAITED_HEADER } from "../../util/priority.js";
-import type { KeyedTarget } from "../../util/request-frames.js";
 
 export interface HttpRequest {
   readonly method: "GET" | "PUT" | "DELETE" | "POST";

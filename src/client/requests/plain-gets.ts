@@ -6,9 +6,9 @@
  * and errors have one source.
  */
 
+import type { KeyedTarget } from "../../api/wire/request-frames.js";
 import { utf8 } from "../../util/bytes.js";
 import { keyPath } from "../../util/network.js";
-import type { KeyedTarget } from "../../util/request-frames.js";
 import { checkedTimeout, checkKey } from "../checks/arguments.js";
 import { checkOptions } from "../checks/option-checks.js";
 import { levelOfRequest } from "../cluster/local-levels.js";

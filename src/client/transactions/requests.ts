@@ -3,8 +3,8 @@
  */
 
 import type { ItemResponse, TransactionRefusalResponse, TransactionResponse } from "../../api/responses.js";
+import { UNDER_WAY_MAX } from "../../api/wire/request-frames.js";
 import { utf8 } from "../../util/bytes.js";
-import { UNDER_WAY_MAX } from "../../util/request-frames.js";
 import { withFields } from "../../util/with-fields.js";
 import { SMALL_BATCH_ITEMS_MAX } from "../buckets/batch.js";
 import { checkFields, idempotencyKeyOf } from "../checks/arguments.js";

@@ -9,10 +9,10 @@ import type { IncomingHttpHeaders } from "node:http";
 import { base64Decoded } from "../../api/address.js";
 import { type BucketKind, notAgreed } from "../../api/not-agreed.js";
 import { badRequest, type Problem } from "../../api/problem.js";
+import { bareVersion } from "../../api/wire/etag.js";
 import { type ContextKey, decodeContextToken, isContextOf, lastStampOf } from "../../core/crdt/causal-context.js";
 import type { Stamp } from "../../core/crdt/stamp.js";
 import type { Condition } from "../../core/rpc/agreement-messages.js";
-import { bareVersion } from "../../util/etag.js";
 
 /** The status that a read has in place of 200: 304 or 412; undefined if its preconditions hold. */
 export function unmetStatus(headers: IncomingHttpHeaders, etag: string): 304 | 412 | undefined {

@@ -2,9 +2,9 @@
  * Mixes of requests: the workloads A to F of YCSB (Cooper and others 2010), and the drawing of their requests.
  */
 
+import { pageToken } from "../../api/wire/page-token.js";
 import { NO_BYTES, utf8 } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
-import { pageToken } from "../../util/page-token.js";
 import { below, fraction, type Random } from "../../util/seeded-random.js";
 import { type DrawKey, drawKey, keyName, type LoadPlan, type Mix } from "./plan.js";
 import type { LoadRequest } from "./sender.js";

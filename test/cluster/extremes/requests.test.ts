@@ -1,8 +1,8 @@
 /** Extremes that sweep.ts does not draw reach no assertion either. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { REQUEST_BYTES_MAX } from "../../../src/api/wire/request-frames.js";
 import { NO_BYTES, utf8 } from "../../../src/util/bytes.js";
-import { REQUEST_BYTES_MAX } from "../../../src/util/request-frames.js";
 import { withNodes } from "./sweep.js";
 
 test("nodes answer extreme durations and frames, and serve on", (context) =>

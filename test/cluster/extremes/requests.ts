@@ -3,6 +3,8 @@
  * route, parameter or field is covered without a line here.
  */
 import { contextText } from "../../../src/api/value-json.js";
+import { pageToken } from "../../../src/api/wire/page-token.js";
+import { HEADERS } from "../../../src/api/wire/request-frames.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import type { Context } from "../../../src/core/crdt/causal-context.js";
 import { orderedToken } from "../../../src/core/replica/storage-keys.js";
@@ -11,8 +13,6 @@ import { openApi } from "../../../src/server/http/openapi.js";
 import { postKindOf } from "../../../src/server/http/operations.js";
 import { NO_BYTES, utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
-import { pageToken } from "../../../src/util/page-token.js";
-import { HEADERS } from "../../../src/util/request-frames.js";
 import { BUCKETS } from "./cluster.js";
 import { DURATIONS, HUGE, NUMBERS, TEXTS } from "./values.js";
 

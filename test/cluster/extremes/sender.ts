@@ -3,8 +3,7 @@
 import { once } from "node:events";
 import { Agent, request as httpRequest } from "node:http";
 import type { Socket } from "node:net";
-import { DirectResponseDecoder, isDirectResponse } from "../../../src/util/direct-responses.js";
-import { FrameParser, packFrames } from "../../../src/util/frames.js";
+import { DirectResponseDecoder, isDirectResponse } from "../../../src/api/wire/direct-responses.js";
 import {
   DIRECT_FRAMES,
   decodeResponse,
@@ -14,7 +13,8 @@ import {
   REQUEST_BYTES_MAX,
   type ResponseMessage,
   requestBytes,
-} from "../../../src/util/request-frames.js";
+} from "../../../src/api/wire/request-frames.js";
+import { FrameParser, packFrames } from "../../../src/util/frames.js";
 import { keyedTargetOf } from "../../server/http/framed.js";
 import type { Request } from "./requests.js";
 

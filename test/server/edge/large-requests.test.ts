@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { DynamoDB } from "@aws-sdk/client-dynamodb";
+import { UNDER_WAY_MAX } from "../../../src/api/wire/request-frames.js";
 import { failureBeforeSending } from "../../../src/core/coordinator/requests.js";
 import { NO_TIME_DETAIL } from "../../../src/core/node/request-kinds.js";
 import { RequestQueue } from "../../../src/core/queue/request-queue.js";
-import { UNDER_WAY_MAX } from "../../../src/util/request-frames.js";
 import { murmur } from "../../cli/harness.js";
 import { eventually } from "../../eventually.js";
 import { startOneNode } from "../../one-node.js";

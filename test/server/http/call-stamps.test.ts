@@ -1,8 +1,8 @@
 /** Puts with `actor` and `Murmur-Began`, through the routes of simulated nodes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { decodeResponse, encodeRequest, type ResponseMessage } from "../../../src/api/wire/request-frames.js";
 import { utf8 } from "../../../src/util/bytes.js";
-import { decodeResponse, encodeRequest, type ResponseMessage } from "../../../src/util/request-frames.js";
 import { ConvertingCluster, USERS } from "../../core/cluster-log/converting-cluster.js";
 import { ServedNode } from "../../sim/calls/served-node.js";
 

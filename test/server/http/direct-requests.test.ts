@@ -5,12 +5,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { DirectResponseDecoder, encodeDirectResponse } from "../../../src/api/wire/direct-responses.js";
+import { CANCEL, DIRECT_FRAMES, encodeKeyedRequest, REQUEST_FRAMES } from "../../../src/api/wire/request-frames.js";
 import { parseServerTiming } from "../../../src/client/values/values.js";
 import { ALL_RECORDS } from "../../../src/core/replica/storage-keys.js";
 import { hashOfToken, newToken, type Role, tokenLine } from "../../../src/server/edge/tokens.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
-import { DirectResponseDecoder, encodeDirectResponse } from "../../../src/util/direct-responses.js";
-import { CANCEL, DIRECT_FRAMES, encodeKeyedRequest, REQUEST_FRAMES } from "../../../src/util/request-frames.js";
 import { eventually } from "../../eventually.js";
 import "../../seed.js";
 import { connectWith, type FramedAnswer, keyedTargetOf, NO_BODY } from "./framed.js";

@@ -4,8 +4,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { request } from "node:http";
 import type { Socket } from "node:net";
-import { DirectResponseDecoder, isDirectResponse, type ReplicaTiming } from "../../../src/util/direct-responses.js";
-import { FrameParser, packFrames } from "../../../src/util/frames.js";
+import { DirectResponseDecoder, isDirectResponse, type ReplicaTiming } from "../../../src/api/wire/direct-responses.js";
 import {
   CANCEL,
   DIRECT_FRAMES,
@@ -13,7 +12,8 @@ import {
   encodeKeyedRequest,
   encodeRequest,
   type KeyedTarget,
-} from "../../../src/util/request-frames.js";
+} from "../../../src/api/wire/request-frames.js";
+import { FrameParser, packFrames } from "../../../src/util/frames.js";
 import { Deadline } from "../../eventually.js";
 
 export const NO_BODY: Uint8Array = new Uint8Array(0);

@@ -3,12 +3,12 @@
 import assert from "node:assert/strict";
 import { after, before, beforeEach, test } from "node:test";
 import fc from "fast-check";
+import { pageToken } from "../../../src/api/wire/page-token.js";
 import type { Failure } from "../../../src/core/coordinator/requests.js";
 import { orderedToken } from "../../../src/core/replica/storage-keys.js";
 import { readPageToken } from "../../../src/server/http/routes/list.js";
 import { NO_BYTES, utf8, Writer } from "../../../src/util/bytes.js";
 import { hash128, tokenOf } from "../../../src/util/hash.js";
-import { pageToken } from "../../../src/util/page-token.js";
 import { startEdge, type TestEdge } from "./harness.js";
 
 const LIST = "/v1/buckets/users/keys";

@@ -3,6 +3,13 @@
  * on a connection of its own, as a request over HTTP does.
  */
 import type { Socket } from "node:net";
+import {
+  decodeKeyedRequest,
+  decodeRequest,
+  isKeyedRequest,
+  type KeyedRequest,
+  type RequestMessage,
+} from "../../../src/api/wire/request-frames.js";
 import type { Node } from "../../../src/core/node/node.js";
 import { serveData } from "../../../src/server/http/routes/data.js";
 import { DirectExchange, isPlain, withPath } from "../../../src/server/http/server/direct-requests.js";
@@ -13,13 +20,6 @@ import { sendJson } from "../../../src/server/http/server/responses.js";
 import { dispatch } from "../../../src/server/http/server/server.js";
 import { type Host, reportsOf } from "../../../src/server/status.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
-import {
-  decodeKeyedRequest,
-  decodeRequest,
-  isKeyedRequest,
-  type KeyedRequest,
-  type RequestMessage,
-} from "../../../src/util/request-frames.js";
 
 /** The caller's end of a request. */
 export interface Peer {

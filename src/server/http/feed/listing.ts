@@ -9,6 +9,7 @@
  */
 
 import type { KeyQuery } from "../../../api/parameters.js";
+import { pageToken } from "../../../api/wire/page-token.js";
 import type { ListedEntry, ListOutcome, ListPosition } from "../../../core/coordinator/listing/list.js";
 import type { Failed, ReadOutcome, ReadRequest } from "../../../core/coordinator/requests.js";
 import type { RangeOutcome } from "../../../core/coordinator/rows/range.js";
@@ -17,7 +18,6 @@ import type { FeedChange } from "../../../core/feed/feed-api.js";
 import { orderedToken } from "../../../core/replica/storage-keys.js";
 import { equalBytes } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";
-import { pageToken } from "../../../util/page-token.js";
 import type { Exchange } from "../../edge/exchange.js";
 import { readPageToken } from "../routes/list.js";
 

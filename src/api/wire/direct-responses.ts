@@ -9,7 +9,7 @@
  * Times are in hundredths of a millisecond. The texts are those of the headers, and an empty one stands for none.
  */
 
-import { MalformedBytes, NO_BYTES, type Reader, Writer } from "./bytes.js";
+import { MalformedBytes, NO_BYTES, type Reader, Writer } from "../../util/bytes.js";
 import { decodeMessage, type MessageReader } from "./request-frames.js";
 
 const DIRECT_BIT = 0x8000;

@@ -15,7 +15,7 @@
  * takes no more requests on this connection. Texts have one byte a character, as in HTTP.
  */
 
-import { isTextAt, MalformedBytes, newBytes, putLatin1, putWord, Reader, wordAt } from "./bytes.js";
+import { isTextAt, MalformedBytes, newBytes, putLatin1, putWord, Reader, wordAt } from "../../util/bytes.js";
 
 /** The protocol's name in the `Upgrade` header. A changed protocol gets another number. */
 export const REQUEST_FRAMES = "murmur/1";

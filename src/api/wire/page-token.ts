@@ -7,8 +7,8 @@
  * The checksum covers the bucket and all fields after it, so that the token of another bucket is refused. A token
  * reveals nothing but the key that was listed last.
  */
-import { asBuffer, equalBytes, Reader, utf8, Writer } from "./bytes.js";
-import { hash128 } from "./hash.js";
+import { asBuffer, equalBytes, Reader, utf8, Writer } from "../../util/bytes.js";
+import { hash128 } from "../../util/hash.js";
 
 const VERSION = 2;
 const SEED = 0x6e657874;
