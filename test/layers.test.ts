@@ -70,6 +70,8 @@ function mayImportInServer(file: string, path: string): boolean {
 function faultsOf(file: string, text: string): string[] {
   const top = file.split("/")[0] as string;
   const allowed = MAY_IMPORT[top];
+  // The client's package contains the wire protocol too.
+  const isForClient = top === "client" || file.startsWith("api/wire/");
   if (allowed === undefined || (top === "core" && rowOf(file) < 0)) return [`${file} is in no layer`];
   const mayImport = (target: string, statement: string): boolean => {
     if (Object.values(COPIES_FOR_PAGES).includes(file.replace(/\.ts$/, ""))) return false;
@@ -81,8 +83,7 @@ function faultsOf(file: string, text: string): string[] {
     }
     const path = posix.join(posix.dirname(file), target);
     // The client's package has no zod, so it takes only the wire protocol and types from the rest of the contract.
-    if (file.startsWith("api/wire/")) return path.startsWith("api/wire/") || path.startsWith("util/");
-    if (top === "client" && path.startsWith("api/") && !path.startsWith("api/wire/"))
+    if (isForClient && /^api\/(?!wire\/)/.test(path))
       return statement.startsWith("import type ") || API_FOR_CLIENT.includes(path);
     if (!path.startsWith(`${top}/`)) return allowed.some((folder) => path.startsWith(`${folder}/`));
     if (top === "server") return mayImportInServer(file, path);

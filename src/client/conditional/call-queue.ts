@@ -43,37 +43,37 @@ interface Place {
 
 export class CallQueue extends Latches<Place> {}
 
-type TicketDeps = Pick<RequestDeps, "world" | "limits"> &
+type QueueDeps = Pick<RequestDeps, "world" | "limits"> &
   Partial<Pick<RequestDeps, "priority">> & { readonly callQueue: CallQueue };
 
-/** Runs a call, with a ticket that is given up when the call ends. */
-export async function withTicket<Result>(
-  deps: TicketDeps,
+/** Runs a call, which leaves its queues when it ends. */
+export async function asQueuedCall<Result>(
+  deps: QueueDeps,
   { signal }: CallBounds,
-  call: (ticket: CallTicket) => Promise<Result>,
+  call: (queuedCall: QueuedCall) => Promise<Result>,
 ): Promise<Result> {
-  const ticket = new CallTicket(deps, signal);
+  const queuedCall = new QueuedCall(deps, signal);
   try {
-    if (deps.priority !== "background") return await call(ticket);
+    if (deps.priority !== "background") return await call(queuedCall);
     return await urgentWhile(
-      () => ticket.isKnownToNodes,
-      () => call(ticket),
+      () => queuedCall.isKnownToNodes,
+      () => call(queuedCall),
     );
   } catch (error) {
     // In an outage, each call would otherwise wait for the timeouts of all before it.
-    if (error instanceof MurmurError && isTransient(error)) ticket.dismissOthers();
+    if (error instanceof MurmurError && isTransient(error)) queuedCall.dismissOthers();
     throw error;
   } finally {
-    ticket.end();
+    queuedCall.end();
   }
 }
 
-export class CallTicket {
+export class QueuedCall {
   /** A call in the function of another must not wait for that one. */
   private readonly isNested = FunctionScope.around().length > 0;
   private place: Place | undefined;
   /** The call has got past the queue, and has committed nothing so far. */
-  private hasUnusedTicket = false;
+  private hasUnusedPermit = false;
   private earlyRuns = 0;
   private written: readonly LatchedKey[] = [];
   private name: string | undefined;
@@ -85,7 +85,7 @@ export class CallTicket {
   private cancelLapse: (() => void) | undefined;
 
   constructor(
-    private readonly deps: TicketDeps,
+    private readonly deps: QueueDeps,
     private readonly signal: CallBounds["signal"],
   ) {
     this.runBeganMs = deps.world.nowMs();
@@ -105,14 +105,14 @@ export class CallTicket {
     this.runMs = this.deps.world.nowMs() - this.runBeganMs;
     this.written = keys.filter(({ isShared }) => !isShared);
     this.advice = "now";
-    if (this.hasUnusedTicket || this.isNested) return true;
+    if (this.hasUnusedPermit || this.isNested) return true;
 
     this.place ??= this.takePlace(keys);
     const { place } = this;
     if (place.standing === "behind") await this.wait(place, mayRunEarly);
     switch (place.standing) {
       case "first":
-        this.hasUnusedTicket = true;
+        this.hasUnusedPermit = true;
         return !place.isOutdated;
       case "behind":
         this.earlyRuns++;
@@ -171,7 +171,7 @@ export class CallTicket {
   }
 
   onCommitted(): void {
-    this.hasUnusedTicket = false;
+    this.hasUnusedPermit = false;
     for (const other of this.waitingReadersOf(this.written)) other.isOutdated = true;
   }
 
@@ -195,7 +195,7 @@ export class CallTicket {
 
   /** Leaves the queue for good. If this call was first and has written nothing, the readers of its keys run early. */
   end(): void {
-    const keys = this.hasUnusedTicket ? this.place?.keys : undefined;
+    const keys = this.hasUnusedPermit ? this.place?.keys : undefined;
     this.leave();
     if (keys === undefined) return;
     for (const other of this.waitingReadersOf(keys)) if (--other.endsUntilEarlyRun === 0) other.wake();
@@ -211,7 +211,7 @@ export class CallTicket {
     const { place } = this;
     this.cancelLapse?.();
     this.place = undefined;
-    this.hasUnusedTicket = false;
+    this.hasUnusedPermit = false;
     if (place === undefined) return;
     for (const other of dismissed) wakeAs("dismissed", other);
     for (const next of this.deps.callQueue.remove([place, ...dismissed])) wakeAs("first", next);

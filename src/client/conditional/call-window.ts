@@ -15,7 +15,7 @@ import { type CallBounds, closedDuringCall } from "../requests/operation.js";
 import { OverloadErrors } from "../requests/overload-errors.js";
 import { retryingMsMax } from "../time/waiting.js";
 import type { Abort } from "../types/options.js";
-import type { CallTicket } from "./call-queue.js";
+import type { QueuedCall } from "./call-queue.js";
 import { FunctionScope } from "./function-scope.js";
 import { type RequestKind, WindowSize } from "./window-size.js";
 
@@ -66,7 +66,7 @@ export class WindowedCall {
   constructor(
     private readonly window: CallWindow,
     { signal, timeoutMs }: CallBounds,
-    private readonly ticket?: CallTicket,
+    private readonly queuedCall?: QueuedCall,
   ) {
     this.signal = signal ?? undefined;
     this.timeoutMs = timeoutMs;
@@ -78,7 +78,7 @@ export class WindowedCall {
     this.placesWanted += placesFor(keys);
     this.waiting ??= this.window.enter(this)?.then((waitedMs) => {
       this.hasBegun = true;
-      this.ticket?.onWaited(waitedMs);
+      this.queuedCall?.onWaited(waitedMs);
     });
     this.hasBegun = this.waiting === undefined;
     return this.waiting;

@@ -14,7 +14,7 @@ import { stayQueued } from "../transactions/stay-queued.js";
 import type { GetOptions, GetResult, PutOptions, UpdateOptions } from "../types/options.js";
 import { FunctionReads } from "../values/function-reads.js";
 import type { Decode } from "../values/values.js";
-import { type CallTicket, withTicket } from "./call-queue.js";
+import { asQueuedCall, type QueuedCall } from "./call-queue.js";
 import { WindowedCall } from "./call-window.js";
 import { conditionOf, ifMet, isUnmet, readingOf } from "./conditional-writes.js";
 import { coveringKeys, FunctionScope } from "./function-scope.js";
@@ -54,7 +54,7 @@ export class Update<Value> {
   async run(change: Change<Value>): Promise<Value | undefined> {
     let written: Value | undefined;
     try {
-      written = await withTicket(this.deps, this.options, (ticket) => this.runWithTicket(change, ticket));
+      written = await asQueuedCall(this.deps, this.options, (queuedCall) => this.runQueued(change, queuedCall));
     } catch (error) {
       return await this.afterFailure(error);
     }
@@ -67,10 +67,10 @@ export class Update<Value> {
     return written;
   }
 
-  private async runWithTicket(change: Change<Value>, ticket: CallTicket): Promise<Value | undefined> {
+  private async runQueued(change: Change<Value>, queuedCall: QueuedCall): Promise<Value | undefined> {
     const { deps, key, options } = this;
     const { address } = key;
-    const windowed = new WindowedCall(deps.callWindow, options, ticket);
+    const windowed = new WindowedCall(deps.callWindow, options, queuedCall);
     for (let tries = 1; ; tries++) {
       const reads = new FunctionReads("update", deps.useBigInt);
       const decode: Decode = (bytes, contentType) => reads.decode(bytes, contentType);
@@ -89,9 +89,9 @@ export class Update<Value> {
           if (mutableContentOf(read.value) !== contentBefore) throw lostChange();
           return undefined;
         }
-        const written = await this.write(next, read, reads, ticket, windowed);
+        const written = await this.write(next, read, reads, queuedCall, windowed);
         if (written !== undefined) {
-          ticket.onCommitted();
+          queuedCall.onCommitted();
           return written.value;
         }
         if (scope.spoiled !== undefined) throw spoiledRead("update", scope.spoiled);
@@ -100,7 +100,9 @@ export class Update<Value> {
       }
 
       const wait = { writes: [{ ...address, value: "" }], checks: [], onlyWait: "put" } as const;
-      await FunctionScope.noteRequest(stayQueued(deps, wait, options, ticket).then(() => ticket.beforeNextRun(tries)));
+      await FunctionScope.noteRequest(
+        stayQueued(deps, wait, options, queuedCall).then(() => queuedCall.beforeNextRun(tries)),
+      );
     }
   }
 
@@ -109,7 +111,7 @@ export class Update<Value> {
     value: Value,
     read: GetResult<Value>,
     reads: FunctionReads,
-    ticket: CallTicket,
+    queuedCall: QueuedCall,
     windowed: WindowedCall,
   ): Promise<{ value: Value } | undefined> {
     const { deps, key, options, undecided } = this;
@@ -121,7 +123,7 @@ export class Update<Value> {
     // All tries of this write have the same idempotency key.
     const idempotencyKey =
       undecided?.idempotencyKey ?? idempotencyKeyOf(options.idempotencyKey ?? true, deps.world.random);
-    if (!(await ticket.beforeWrite([key.address], [key.address]))) return undefined;
+    if (!(await queuedCall.beforeWrite([key.address], [key.address]))) return undefined;
 
     return await new Promise((resolve, reject) => {
       // With two undecided writes, nobody could tell which of them was applied.
@@ -138,7 +140,7 @@ export class Update<Value> {
         ...expiry,
         contentType,
         idempotencyKey,
-        callTicket: ticket,
+        queuedCall,
         ...condition,
         onEarlyRefusal: goOnIfUnmet,
       };

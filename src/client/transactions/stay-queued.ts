@@ -3,7 +3,7 @@
  */
 
 import { utf8 } from "../../util/bytes.js";
-import type { CallTicket } from "../conditional/call-queue.js";
+import type { QueuedCall } from "../conditional/call-queue.js";
 import { promised } from "../errors.js";
 import { BULK_CALL, type ClientCall } from "../requests/client-call.js";
 import { begin, type CallBounds } from "../requests/operation.js";
@@ -25,10 +25,11 @@ export async function stayQueued(
   shared: ClientDeps,
   wait: Wait,
   bounds: CallBounds,
-  ticket: CallTicket,
+  queuedCall: QueuedCall,
 ): Promise<void> {
   try {
-    for (let waits = 0; waits < WAITS_MAX && ticket.isQueued; waits++) await waitOnce(shared, wait, bounds, ticket);
+    for (let waits = 0; waits < WAITS_MAX && queuedCall.isQueued; waits++)
+      await waitOnce(shared, wait, bounds, queuedCall);
   } catch {
     // The next run meets the same trouble, and reports it.
   }
@@ -37,7 +38,7 @@ export async function stayQueued(
 /**
  * Any response ends the wait.
  */
-function waitOnce(shared: ClientDeps, wait: Wait, bounds: CallBounds, ticket: CallTicket): Promise<void> {
+function waitOnce(shared: ClientDeps, wait: Wait, bounds: CallBounds, queuedCall: QueuedCall): Promise<void> {
   return promised((resolve, onFailed) => {
     const request: ClientCall["request"] = (timeoutMs) => {
       const body = utf8(JSON.stringify({ ...wait, writes: withSentTtls(wait.writes).writes, timeoutMs }));
@@ -56,6 +57,6 @@ function waitOnce(shared: ClientDeps, wait: Wait, bounds: CallBounds, ticket: Ca
         : shared.knownNodes.replicasOf(single.bucket, single.key);
     const what = { ...BULK_CALL, replicas, beginsAtReplica: replicas.length > 0, isWrite: false };
     const waitsUntilMs = shared.world.nowMs() + HELD_MS;
-    begin(shared, ticket.named({ ...what, waitsUntilMs, request, take, onFailed }), bounds);
+    begin(shared, queuedCall.named({ ...what, waitsUntilMs, request, take, onFailed }), bounds);
   });
 }

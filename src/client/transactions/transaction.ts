@@ -9,7 +9,7 @@
 import { withFields } from "../../util/with-fields.js";
 import { bucketNameOf } from "../buckets/bucket-objects.js";
 import { checkFields } from "../checks/arguments.js";
-import { type CallTicket, withTicket } from "../conditional/call-queue.js";
+import { asQueuedCall, type QueuedCall } from "../conditional/call-queue.js";
 import { WindowedCall } from "../conditional/call-window.js";
 import { coveringKeys, FunctionScope } from "../conditional/function-scope.js";
 import { namesExpiry, successorTtl } from "../conditional/successor-ttl.js";
@@ -69,12 +69,12 @@ async function runUntilCommitted<Result>(
   if (typeof runsMax !== "number" || !(runsMax >= 1))
     throw badRequest(`runsMax is a number from 1, not ${shown(runsMax)}`);
   if (signal?.aborted) throw signal.reason;
-  return await withTicket(shared, options, async (ticket) => {
-    const windowed = new WindowedCall(shared.callWindow, options, ticket);
+  return await asQueuedCall(shared, options, async (queuedCall) => {
+    const windowed = new WindowedCall(shared.callWindow, options, queuedCall);
     let expected: readonly TransactionKey[] = [];
     for (;;) {
       const runs = ++count.runs;
-      const run = new Run(shared, { timeoutMs, signal }, ticket, windowed, runsMax - runs);
+      const run = new Run(shared, { timeoutMs, signal }, queuedCall, windowed, runsMax - runs);
       // If the outcome of the commit is unknown, this throws, and the function does not run again.
       const outcome = await run.perform(work, expected);
       if (outcome?.status === "rejected") throw outcome.reason;
@@ -84,7 +84,7 @@ async function runUntilCommitted<Result>(
         throw new MurmurError({ code: "conflict", detail });
       }
       expected = run.keysRead();
-      await ticket.beforeNextRun(runs);
+      await queuedCall.beforeNextRun(runs);
     }
   });
 }
@@ -117,7 +117,7 @@ class Run implements Transaction {
   constructor(
     private readonly shared: ClientDeps,
     private readonly bounds: CallBounds,
-    private readonly ticket: CallTicket,
+    private readonly queuedCall: QueuedCall,
     private readonly windowed: WindowedCall,
     private readonly runsLeft: number,
   ) {
@@ -282,7 +282,7 @@ class Run implements Transaction {
     const conditions = new Map([...this.seen].map(([name, fetched]) => [name, checkOf(fetched)]));
     const writes = [...written].map(([name, write]) => ({ ...write, ...conditions.get(name) }));
     const checks = [...conditions].flatMap(([name, check]) => (written.has(name) ? [] : check));
-    const { shared, bounds, ticket, windowed, runsLeft } = this;
+    const { shared, bounds, queuedCall, windowed, runsLeft } = this;
     const keys = writes.length + checks.length;
     // A call that has read nothing waits here. In the queue of its keys it would hold up calls that have begun.
     await windowed.begin(keys);
@@ -290,15 +290,16 @@ class Run implements Transaction {
     const isLast = runsLeft <= 0;
     const mayRunEarly = runsLeft > RUNS_RESERVED;
     // That a run is outdated is a guess, which must not end the call.
-    if (writes.length > 0 && !(await ticket.beforeWrite(this.keysRead(), writes, mayRunEarly)) && !isLast) return false;
-    const queued = { ...bounds, callTicket: ticket };
+    if (writes.length > 0 && !(await queuedCall.beforeWrite(this.keysRead(), writes, mayRunEarly)) && !isLast)
+      return false;
+    const queued = { ...bounds, queuedCall };
     const committed = windowed.send("commit", keys, () => commit(shared, { writes, checks }, queued));
     // This transaction may itself run in the function of another.
     const { ok } = await FunctionScope.noteWrite(shared, committed, (result) =>
       coveringKeys(result?.ok === false ? [] : writes),
     );
-    if (ok) ticket.onCommitted();
-    else if (!isLast) await stayQueued(shared, { writes, checks, onlyWait: "transaction" }, bounds, ticket);
+    if (ok) queuedCall.onCommitted();
+    else if (!isLast) await stayQueued(shared, { writes, checks, onlyWait: "transaction" }, bounds, queuedCall);
     return ok;
   }
 

@@ -84,7 +84,7 @@ interface QueuedRequest {
 }
 
 interface Piece {
-  readonly ticket: Ticket;
+  readonly waiter: Waiter;
   readonly weight: number;
   readonly begin: BeginPiece;
   /** Fails the rest of a batch that has begun. */
@@ -108,7 +108,7 @@ interface QueueDeps {
 }
 
 /** The place of one request in the queue. All its pieces go through `add`, and `end` must follow its outcome. */
-export class Ticket implements Slicing {
+export class Waiter implements Slicing {
   /** When the timeout of the request began to run. */
   readonly arrivedMs: number;
   readonly rank: number;
@@ -142,7 +142,7 @@ export class Ticket implements Slicing {
     return this.lateVerdict === "hurry";
   }
 
-  precedes(other: Ticket): boolean {
+  precedes(other: Waiter): boolean {
     if (this.mustHurry !== other.mustHurry) return this.mustHurry;
     return this.rank === other.rank ? this.number < other.number : this.rank < other.rank;
   }
@@ -174,13 +174,13 @@ export class Ticket implements Slicing {
   }
 
   private enqueue(weight: number, begin: BeginPiece, refuseRest: Piece["refuseRest"]): void {
-    if (this.weightOfItem !== undefined) return this.queue.add({ ticket: this, weight, begin, refuseRest });
+    if (this.weightOfItem !== undefined) return this.queue.add({ waiter: this, weight, begin, refuseRest });
     if (this.begunMs !== undefined) return begin(() => {});
     const beginWhole: BeginPiece = (onEnd) => {
       this.endWhole = onEnd;
       begin(() => {});
     };
-    this.queue.add({ ticket: this, weight, begin: beginWhole });
+    this.queue.add({ waiter: this, weight, begin: beginWhole });
   }
 
   markBegun(usedMs: number): void {
@@ -204,7 +204,7 @@ export class RequestQueue {
   /** How many small requests have passed the queue. */
   smallRequests = 0;
   private readonly levels = new Map<string, LevelQueue>();
-  private tickets = 0;
+  private waiters = 0;
   private waitingPieces = 0;
   /** Until when the pace is careful, because small requests have passed, or middling ones. */
   private readonly carefulUntilMs = { small: Number.NEGATIVE_INFINITY, middling: Number.NEGATIVE_INFINITY };
@@ -244,9 +244,9 @@ export class RequestQueue {
   }
 
   /** Returns undefined if the request is refused at once. */
-  ticketFor(request: QueuedRequest): Ticket | undefined {
+  waiterFor(request: QueuedRequest): Waiter | undefined {
     if (request.requester?.joinQueue?.() === false) return void this.refuse(request);
-    return new Ticket(this.at(request.level), this.deps.clock, request, this.tickets++);
+    return new Waiter(this.at(request.level), this.deps.clock, request, this.waiters++);
   }
 
   /** The levels that are numbers share one queue, since clients may name any number. */
@@ -291,7 +291,7 @@ class LevelQueue {
 
   get pace(): Pace {
     const nowMs = this.deps.clock.nowMs();
-    const next = this.waiting[0]?.ticket;
+    const next = this.waiting[0]?.waiter;
     return paceOf({
       hasSmallRequests: this.all.hasSmallRequests,
       isBehind: next !== undefined && nowMs - next.arrivedMs > next.request.timeoutMs / 2,
@@ -300,35 +300,35 @@ class LevelQueue {
     });
   }
 
-  /** For `Ticket`. */
+  /** For `Waiter`. */
   add(piece: Piece): void {
-    const { ticket } = piece;
-    const { timeoutMs } = ticket.request;
-    const isNext = this.waiting[0]?.ticket.precedes(ticket) !== true;
+    const { waiter } = piece;
+    const { timeoutMs } = waiter.request;
+    const isNext = this.waiting[0]?.waiter.precedes(waiter) !== true;
     const waitedMs = this.waitedMsOf(piece);
     const verdict = this.verdictOn(piece, isNext && this.hasRoom(), waitedMs, true);
     if (verdict !== "wait") return this.obey(verdict, piece, waitedMs);
 
-    const mayGetLate = ticket.begunMs !== undefined && ticket.lateVerdict === undefined;
-    const untilMs = mayGetLate ? (timeoutMs + ticket.usedMs) / 2 : usableMs(timeoutMs);
+    const mayGetLate = waiter.begunMs !== undefined && waiter.lateVerdict === undefined;
+    const untilMs = mayGetLate ? (timeoutMs + waiter.usedMs) / 2 : usableMs(timeoutMs);
     piece.cancelDeadline = this.deps.clock.after(Math.max(0, untilMs - waitedMs), () => {
       this.remove(piece);
       if (mayGetLate) this.onLate(piece);
       else this.obey("refuse", piece, this.waitedMsOf(piece));
     });
-    this.waiting.splice(this.waiting.findLastIndex((other) => other.ticket.precedes(ticket)) + 1, 0, piece);
+    this.waiting.splice(this.waiting.findLastIndex((other) => other.waiter.precedes(waiter)) + 1, 0, piece);
     this.all.countWaiting(1);
     this.beginNextAfter(this.msUntilRoom());
   }
 
   private onLate(piece: Piece): void {
-    const { ticket } = piece;
-    ticket.lateVerdict = lateVerdictOf({
-      weight: ticket.request.work.weight(),
-      waitingWeight: this.waiting.reduce((sum, other) => sum + other.ticket.request.work.weight(), 0),
+    const { waiter } = piece;
+    waiter.lateVerdict = lateVerdictOf({
+      weight: waiter.request.work.weight(),
+      waitingWeight: this.waiting.reduce((sum, other) => sum + other.waiter.request.work.weight(), 0),
       isOverloaded: this.deps.clock.nowMs() < this.overloadedUntilMs,
     });
-    if (ticket.mustHurry) this.add(piece);
+    if (waiter.mustHurry) this.add(piece);
     else this.obey("begin", piece, this.waitedMsOf(piece));
   }
 
@@ -350,9 +350,9 @@ class LevelQueue {
     this.timer = { delayMs, cancel: this.deps.clock.after(delayMs, () => this.beginNext()) };
   }
 
-  private verdictOn({ ticket }: Piece, hasRoom: boolean, waitedMs: number, isJoining: boolean): QueueVerdict {
-    if (ticket.begunMs !== undefined) return hasRoom ? "begin" : "wait";
-    const { work, timeoutMs, requester } = ticket.request;
+  private verdictOn({ waiter }: Piece, hasRoom: boolean, waitedMs: number, isJoining: boolean): QueueVerdict {
+    if (waiter.begunMs !== undefined) return hasRoom ? "begin" : "wait";
+    const { work, timeoutMs, requester } = waiter.request;
     const nowMs = this.deps.clock.nowMs();
     if (waitedMs >= LONG_WAIT_MS && !isJoining) this.contendedUntilMs = nowMs + CONTENDED_FOR_MS;
     return verdictOf({
@@ -363,27 +363,27 @@ class LevelQueue {
       isJoining,
       timeoutMs,
       waitedMs,
-      behindMs: Math.max(0, ticket.rank - (this.waiting[0]?.ticket ?? ticket).rank),
+      behindMs: Math.max(0, waiter.rank - (this.waiting[0]?.waiter ?? waiter).rank),
       expectedMs: work.expectedMs(nowMs),
     });
   }
 
   private obey(verdict: "begin" | "refuse", piece: Piece, waitedMs: number): void {
-    const { ticket } = piece;
-    const { work } = ticket.request;
-    if (ticket.begunMs === undefined) this.countWait(ticket);
+    const { waiter } = piece;
+    const { work } = waiter.request;
+    if (waiter.begunMs === undefined) this.countWait(waiter);
     if (verdict === "refuse") {
-      if (waitedMs >= LONG_WAIT_MS && !ticket.request.requester?.hasLeft) this.onWaitedInVain();
-      return ticket.begunMs === undefined ? this.all.refuse(ticket.request) : piece.refuseRest?.();
+      if (waitedMs >= LONG_WAIT_MS && !waiter.request.requester?.hasLeft) this.onWaitedInVain();
+      return waiter.begunMs === undefined ? this.all.refuse(waiter.request) : piece.refuseRest?.();
     }
 
     const sharers = work.sharedName === undefined ? [] : this.takeNamed(work.sharedName);
-    ticket.markBegun(waitedMs);
+    waiter.markBegun(waitedMs);
     piece.begin(this.holdRoom(work.weightOfItem === undefined ? work.weight() : piece.weight));
     for (const sharer of sharers) {
-      this.countWait(sharer.ticket);
+      this.countWait(sharer.waiter);
       // Reads are coalesced only if they have the same time left.
-      sharer.ticket.markBegun(waitedMs);
+      sharer.waiter.markBegun(waitedMs);
       sharer.begin(() => {});
     }
   }
@@ -452,11 +452,11 @@ class LevelQueue {
   }
 
   /** A request that begins at once keeps its exact timeout, without which reads are not coalesced. */
-  private waitedMsOf({ ticket }: Piece): number {
-    return Math.floor(this.deps.clock.nowMs() - ticket.arrivedMs);
+  private waitedMsOf({ waiter }: Piece): number {
+    return Math.floor(this.deps.clock.nowMs() - waiter.arrivedMs);
   }
 
-  private countWait({ request, arrivedMs }: Ticket): void {
+  private countWait({ request, arrivedMs }: Waiter): void {
     const { requester } = request;
     const waitedMs =
       this.deps.clock.nowMs() - arrivedMs - (requester?.ageMs ?? 0) - (requester?.background?.waitedMs ?? 0);
@@ -466,7 +466,7 @@ class LevelQueue {
   }
 
   private takeNamed(sharedName: string): Piece[] {
-    const named = this.waiting.filter(({ ticket }) => ticket.request.work.sharedName === sharedName);
+    const named = this.waiting.filter(({ waiter }) => waiter.request.work.sharedName === sharedName);
     for (const piece of named) this.remove(piece);
     return named;
   }

@@ -86,7 +86,7 @@ export class AtomicChanges {
    */
   make(changes: readonly AtomicChange[], claims: readonly Claim[]): Promise<(Reply[] | undefined)[]> {
     if (!changes.some(mayWrite)) return this.tryOnce(changes, claims);
-    const place = this.changes.tickets.begin(keysOfAll(changes).map(({ id }) => id));
+    const place = this.changes.claims.begin(keysOfAll(changes).map(({ id }) => id));
     const timeoutMs = atomicTimeoutMs(this.edge.limits, claims.length);
     return retryConflicts({ place, timeoutMs, pauseMs: PAUSE_MS, errors: CONFLICTS }, () =>
       this.tryOnce(changes, claims),

@@ -19,7 +19,7 @@ import { contentOf, stringValue, unlessExpired, VALUE_JSON, type Value } from ".
 import { LargeKeyWarnings } from "../../core/replica/packed/large-keys.js";
 import type { Edge } from "../edge/edge.js";
 import { retryConflicts } from "../edge/queues/conflict-retries.js";
-import { KeyTickets } from "../edge/queues/key-tickets.js";
+import { KeyClaims } from "../edge/queues/key-claims.js";
 import { TimeSlices } from "../edge/queues/time-slices.js";
 import type { Claim } from "../edge/read-budget.js";
 import { type CommandSender, senderOf } from "./arrivals.js";
@@ -75,7 +75,7 @@ interface Worked {
 type Replies = (Reply[] | undefined)[];
 
 export class KeyChanges {
-  readonly tickets: KeyTickets;
+  readonly claims: KeyClaims;
   readonly slices: TimeSlices = new TimeSlices();
   private readonly lastVersions = new LastVersions();
   private readonly largeKeys: LargeKeyWarnings;
@@ -86,7 +86,7 @@ export class KeyChanges {
     private readonly counts: Pick<Statistics, "countReads">,
   ) {
     const { meter, log } = edge;
-    this.tickets = new KeyTickets(edge.node.pubsub, edge.limits, "turns on keys");
+    this.claims = new KeyClaims(edge.node.pubsub, edge.limits, "turns on keys");
     this.largeKeys = new LargeKeyWarnings({ meter, log, clock: { nowMs: () => performance.now() } });
   }
 
@@ -96,7 +96,7 @@ export class KeyChanges {
    */
   make(target: Target, jobs: readonly Job[]): Promise<Replies> {
     if (target.kind !== "agreed" || jobs[0]?.write === undefined) return this.tryOnce(target, jobs);
-    const place = this.tickets.begin([target.id]);
+    const place = this.claims.begin([target.id]);
     const timeoutMs = this.edge.limits.requestDeadlineMs;
     return retryConflicts({ place, timeoutMs, pauseMs: PAUSE_MS, errors: CONFLICTS }, () => this.tryOnce(target, jobs));
   }

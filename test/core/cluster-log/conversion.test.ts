@@ -259,12 +259,12 @@ test("a write that waits in the request queue across the switch is refused", () 
   const cluster = new ConvertingCluster();
   cluster.holdInSettle();
   const { requestQueue } = cluster.depsOf("n1");
-  const ticketFor = requestQueue.ticketFor.bind(requestQueue);
+  const waiterFor = requestQueue.waiterFor.bind(requestQueue);
   const held: (() => void)[] = [];
-  requestQueue.ticketFor = (queued) => {
-    const ticket = ticketFor(queued) ?? assert.fail();
-    const add = ticket.add.bind(ticket);
-    return Object.assign(ticket, { add: (...piece: Parameters<typeof add>) => void held.push(() => add(...piece)) });
+  requestQueue.waiterFor = (queued) => {
+    const waiter = waiterFor(queued) ?? assert.fail();
+    const add = waiter.add.bind(waiter);
+    return Object.assign(waiter, { add: (...piece: Parameters<typeof add>) => void held.push(() => add(...piece)) });
   };
   const outcomes: WriteOutcome[] = [];
   const request = writeOf("k", "queued", { ...PATIENT, checkedAtVersion: cluster.member("n1").topologyVersion });

@@ -121,7 +121,7 @@ class Scene {
     const refuse = () => note("refused");
     const asker = Object.assign(requester, { onWaited() {}, ...requester });
     this.queue.takes(1, true);
-    const ticket = this.queue.ticketFor({
+    const waiter = this.queue.waiterFor({
       work,
       level: "QUORUM",
       timeoutMs,
@@ -130,11 +130,11 @@ class Scene {
       refuse,
     });
     const addSlice = (left: number) =>
-      ticket?.add(weight, (onEnd) => {
+      waiter?.add(weight, (onEnd) => {
         note("begins");
         this.clock.after(takesMs, () => {
           onEnd();
-          if (left === 1) ticket.end(true);
+          if (left === 1) waiter.end(true);
         });
         if (left > 1) addSlice(left - 1);
       });
@@ -289,7 +289,7 @@ test("beside small requests, a pipeline keeps its large slices", () => {
   const sliceWeights = [false, true].map((isPipeline) => {
     const work = weights.workOf("kind", () => 256, { weightOfItem: () => 1 });
     const requester = { isPipeline, onWaited() {} };
-    return queue.ticketFor({ work, level: "QUORUM", timeoutMs: 2000, requester, yielding: undefined, refuse() {} })
+    return queue.waiterFor({ work, level: "QUORUM", timeoutMs: 2000, requester, yielding: undefined, refuse() {} })
       ?.sliceWeight;
   });
   assert.deepEqual(sliceWeights, [BESIDE_SMALL.sliceWeight, ALONE.sliceWeight]);

@@ -80,12 +80,12 @@ test("in each protocol, large requests join the queue and small ones do not", as
   const byShop = db.bucket("orders").index("byShop");
   await eventually(() => byShop.find({ equal: [1], limit: 1 }).then(Boolean, () => false));
 
-  const tickets = context.mock.method(RequestQueue.prototype, "ticketFor");
+  const waiters = context.mock.method(RequestQueue.prototype, "waiterFor");
   const joins = async (call: () => Promise<unknown>) => {
-    tickets.mock.resetCalls();
+    waiters.mock.resetCalls();
     await call();
     // The node's own work, such as counting a new table's items, may join at any time.
-    return tickets.mock.calls.some(({ arguments: [{ requester }] }) => requester && !requester.background);
+    return waiters.mock.calls.some(({ arguments: [{ requester }] }) => requester && !requester.background);
   };
   const pairs: Record<string, (isLarge: boolean) => Promise<unknown>> = {
     batch: (isLarge) => batch(isLarge ? 100 : 10),
@@ -140,13 +140,13 @@ test("the node counts the time that a request has waited at its client, in frame
     [503, 204, 204, 400],
   );
 
-  const tickets = context.mock.method(RequestQueue.prototype, "ticketFor");
+  const waiters = context.mock.method(RequestQueue.prototype, "waiterFor");
   const batch = () => db.batch({ writes: list(17, (key) => ({ bucket: "b", key: `${key}`, value: 1 })) });
   await eventually(async () => {
     await db.bucket("b").get("k");
     return /^murmur_requests_direct_total [1-9]/m.test(await (await fetch(`${url}/metrics`)).text());
   });
   await Promise.all(list(UNDER_WAY_MAX + 1, batch));
-  const ages = tickets.mock.calls.map(({ arguments: [{ requester }] }) => requester?.ageMs ?? 0);
+  const ages = waiters.mock.calls.map(({ arguments: [{ requester }] }) => requester?.ageMs ?? 0);
   assert.equal(ages.filter((ageMs) => ageMs > 0).length, 1);
 });

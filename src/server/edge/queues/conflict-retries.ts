@@ -12,7 +12,7 @@ import type {
 import { NO_VERSION } from "../../../core/crdt/agreement/agreed.js";
 import { lastStampOf } from "../../../core/crdt/causal-context.js";
 import type { View } from "../../../core/crdt/lattice.js";
-import type { QueuePlace } from "./key-tickets.js";
+import type { QueuePlace } from "./key-claims.js";
 
 /** The writes and checks of a transaction that stores drafts. */
 export class DraftCommit {

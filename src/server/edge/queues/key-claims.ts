@@ -1,11 +1,11 @@
 /**
- * Tickets for agreed keys that several nodes change at once.
+ * Claims for agreed keys that several nodes change at once.
  *
  * A node reads such a key, works on it, and writes it if it is unchanged. The node with the least work would win each
- * race, and the one with the most clients never. So a change that has lost draws a ticket and tells all nodes, and changes
- * of that key then go in the order of their tickets, as in Lamport's bakery. Keys without conflicts cost no message.
+ * race, and the one with the most clients never. So a change that has lost sends a numbered claim to all nodes, and
+ * changes of that key then go in the order of their claims, as in Lamport's bakery. Keys without conflicts cost no message.
  *
- * Tickets only give fairness. The conditional write gives safety, so a ticket may be lost, late, or ignored.
+ * Claims only give fairness. The conditional write gives safety, so a claim may be lost, late, or ignored.
  *
  * The tickets of core/agreement/tickets/ serve HTTP clients, whose read comes before the node hears of their change.
  * Here a change waits before its read.
@@ -17,14 +17,14 @@ import type { PubSubApi } from "../../../core/pubsub/pubsub.js";
 import { textOf, utf8 } from "../../../util/bytes.js";
 import { tryParseJson } from "../../../util/exact-json.js";
 
-/** A ticket lapses after this time, because its node may have died. */
-const TICKET_MS_MAX = 1000;
+/** A claim lapses after this time, because its node may have died. */
+const CLAIM_MS_MAX = 1000;
 
-/** A ticket is given back by sending it without keys. */
-const TICKET = z.object({ id: z.string(), number: z.number(), keys: z.array(z.string()) });
-type Ticket = z.infer<typeof TICKET>;
+/** A claim is given back by sending it without keys. */
+const CLAIM = z.object({ id: z.string(), number: z.number(), keys: z.array(z.string()) });
+type Claim = z.infer<typeof CLAIM>;
 
-interface Held extends Ticket {
+interface Held extends Claim {
   readonly ended: Promise<void>;
   readonly end: () => void;
 }
@@ -36,7 +36,7 @@ export interface QueuePlace {
   end(): void;
 }
 
-export class KeyTickets {
+export class KeyClaims {
   private readonly byId = new Map<string, Held>();
   private readonly byKey = new Map<string, Set<Held>>();
 
@@ -47,8 +47,8 @@ export class KeyTickets {
     private readonly inbox: string,
   ) {
     pubsub.keepInbox(inbox, ({ bytes }) => {
-      const ticket = TICKET.safeParse(tryParseJson(textOf(bytes) ?? "")).data;
-      if (ticket !== undefined) this.onTicket(ticket);
+      const claim = CLAIM.safeParse(tryParseJson(textOf(bytes) ?? "")).data;
+      if (claim !== undefined) this.onClaim(claim);
     });
   }
 
@@ -58,37 +58,37 @@ export class KeyTickets {
 
   /** `keys` are the ids of targets. */
   begin(keys: string[]): QueuePlace {
-    let own: Ticket | undefined;
+    let own: Claim | undefined;
     return {
       wait: async (hasLost) => {
         const held = keys.flatMap((key) => [...(this.byKey.get(key) ?? [])]);
         if (held.length === 0 && !hasLost) return;
         own ??= { id: randomUUID(), number: held.reduce((most, { number }) => Math.max(most, number), 0) + 1, keys };
-        const ticket = own;
-        if (!this.byId.has(ticket.id)) this.send(ticket);
-        await Promise.all(held.filter((other) => isBefore(other, ticket)).map(({ ended }) => ended));
+        const claim = own;
+        if (!this.byId.has(claim.id)) this.send(claim);
+        await Promise.all(held.filter((other) => isBefore(other, claim)).map(({ ended }) => ended));
       },
       end: () => own && this.send({ ...own, keys: [] }),
     };
   }
 
-  /** Sends a ticket to all nodes, including this one. */
-  private send(ticket: Ticket): void {
-    this.pubsub.sendToInbox(this.inbox, utf8(JSON.stringify(ticket)), () => {});
+  /** Sends a claim to all nodes, including this one. */
+  private send(claim: Claim): void {
+    this.pubsub.sendToInbox(this.inbox, utf8(JSON.stringify(claim)), () => {});
   }
 
-  private onTicket(ticket: Ticket): void {
-    this.drop(ticket.id);
-    if (ticket.keys.length === 0) return;
-    const lapseMs = Math.min(TICKET_MS_MAX, this.limits.requestDeadlineMs / 2);
-    const timer = setTimeout(() => this.drop(ticket.id), lapseMs);
+  private onClaim(claim: Claim): void {
+    this.drop(claim.id);
+    if (claim.keys.length === 0) return;
+    const lapseMs = Math.min(CLAIM_MS_MAX, this.limits.requestDeadlineMs / 2);
+    const timer = setTimeout(() => this.drop(claim.id), lapseMs);
     let end = (): void => {};
     const ended = new Promise<void>((resolve) => {
       end = resolve;
     }).then(() => clearTimeout(timer));
-    const held: Held = { ...ticket, ended, end };
-    this.byId.set(ticket.id, held);
-    for (const key of ticket.keys) this.byKey.set(key, (this.byKey.get(key) ?? new Set<Held>()).add(held));
+    const held: Held = { ...claim, ended, end };
+    this.byId.set(claim.id, held);
+    for (const key of claim.keys) this.byKey.set(key, (this.byKey.get(key) ?? new Set<Held>()).add(held));
   }
 
   private drop(id: string): void {
@@ -103,6 +103,6 @@ export class KeyTickets {
   }
 }
 
-function isBefore(one: Ticket, other: Ticket): boolean {
+function isBefore(one: Claim, other: Claim): boolean {
   return one.number === other.number ? one.id < other.id : one.number < other.number;
 }

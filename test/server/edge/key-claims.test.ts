@@ -1,11 +1,11 @@
-/** The tickets of several nodes on one key. */
+/** The claims of several nodes on one key. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import type { Subscriber } from "../../../src/core/pubsub/pubsub.js";
-import { KeyTickets } from "../../../src/server/edge/queues/key-tickets.js";
+import { KeyClaims } from "../../../src/server/edge/queues/key-claims.js";
 
-test("a change that has lost goes before later ones of other nodes, until it ends or its ticket lapses", async (context) => {
+test("a change that has lost goes before later ones of other nodes, until it ends or its claim lapses", async (context) => {
   context.mock.timers.enable({ apis: ["setTimeout"] });
   const inboxes: Subscriber["onMessage"][] = [];
   let sent = 0;
@@ -16,10 +16,10 @@ test("a change that has lost goes before later ones of other nodes, until it end
       for (const onMessage of inboxes) onMessage({ channel, bytes });
     },
   };
-  const nodes = [1, 2, 3].map(() => new KeyTickets(pubsub, { requestDeadlineMs: 2000 }, "turns"));
+  const nodes = [1, 2, 3].map(() => new KeyClaims(pubsub, { requestDeadlineMs: 2000 }, "turns"));
   const running: string[] = [];
   const begin = async (name: string, node: number, keys: string[], hasLost = false) => {
-    const place = (nodes[node] as KeyTickets).begin(keys);
+    const place = (nodes[node] as KeyClaims).begin(keys);
     void place.wait(hasLost).then(() => running.push(name));
     await setImmediate();
     return place;
