@@ -1,6 +1,8 @@
 /**
  * Brings the full-text index in the file articles.index up to date, and searches it: docs/feed.md.
  *
+ *     npx murmur bucket set articles --feed on
+ *     npx murmur put articles tea '{"title":"Tea","text":"Green tea is not fermented."}'
  *     node examples/search.js http://127.0.0.1:8101 green tea
  */
 import { MurmurClient } from "murmurdb/client";

@@ -1,6 +1,8 @@
 /**
  * A shop that sells tea, and a stock that hears of each sale by an event: docs/agreement.md.
  *
+ * It needs the agreed buckets `orders`, `stock` and `locks`, and a bucket `pending` of the type `set`.
+ *
  *     node examples/shop.js http://127.0.0.1:8101
  */
 import { randomUUID } from "node:crypto";
