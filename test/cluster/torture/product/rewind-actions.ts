@@ -189,8 +189,8 @@ async function replace(model: Model, deletes: Effect[], items: Item[], send: () 
   const entries = entriesOf(items);
   const beganMs = nowMs();
   await model.write([...deletes, ...earlierSiblingsOf(items), ...effectsOf(entries, beganMs)], send);
-  // From here on, the past values must have replaced the deletes too. They "keep their expiry to within two seconds,
-  // unless a correction takes longer than that to arrive" (docs/reference/point-in-time.md).
+  // From here on, the past values must have replaced the deletes too. During an upgrade, their expiry shifts by the
+  // delay of the correction (docs/reference/files.md#expiry).
   const delayMs = nowMs() - beganMs;
   const corrections = effectsOf(entries, nowMs()).map((effect) => ({ ...effect, delayMs }));
   await model.write(corrections, async () => {});
