@@ -7,6 +7,7 @@ import { type Build, clientIn, lastRelease, THIS_BUILD } from "../release/builds
 import { ChosenStores, chosenRows, commandOf } from "../shared/choice.js";
 import { closingAfter, type Keep } from "../shared/closing.js";
 import { benchCluster, NODE_WARM_UP_MS, pidsOf, portsOf } from "../shared/cluster.js";
+import { cpuMicros } from "../shared/process-usage.js";
 import type { BenchOptions, Result, Row } from "../shared/report.js";
 import { detailTable, perAnswer, samplesOf, tableOf } from "../shared/round-tables.js";
 import { type Arm, type Contender, failuresOf, Rounds } from "../shared/rounds.js";
@@ -74,24 +75,27 @@ async function armsOf(keep: Keep, build: Build, cases: readonly SizedCase[]): Pr
 
   const arms: Arm[] = [];
   for (const { name, size, inFlight = 1, prepare } of cases)
-    arms.push({ row: name, store, load: loadOf(await prepare(clients, size, name), inFlight), rounds: [] });
+    arms.push({ row: name, store, load: loadOf(await prepare(clients, size, name), inFlight, store), rounds: [] });
   return arms;
 }
 
 /** A closed loop. It runs in this process, because only the nodes' time counts. */
-function loadOf(call: Call, inFlight: number): Arm["load"] {
+function loadOf(call: Call, inFlight: number, { pids }: Contender): Arm["load"] {
   let serial = 0;
   return async (lastingMs): Promise<LoadReport> => {
     const took = new Histogram();
     const errors: unknown[] = [];
     const cpuBefore = process.cpuUsage();
     const beginMs = performance.now();
+    // The system counts CPU time in ticks, and a round without one would show a call as free.
+    const microsBefore = cpuMicros(pids);
+    const hasNoTick = () => microsBefore !== undefined && cpuMicros(pids) === microsBefore;
     const lane = async () => {
       do {
         const sentMs = performance.now();
         await call(serial++).catch((error) => errors.push(error));
         took.record(performance.now() - sentMs);
-      } while (performance.now() < beginMs + lastingMs);
+      } while (performance.now() < beginMs + lastingMs || hasNoTick());
     };
     await Promise.all(Array.from({ length: inFlight }, lane));
 
