@@ -67,7 +67,8 @@ export type Declarations = ReadonlyMap<string, Declaration>;
 
 /** What the client exports, and the types that those declarations mention. */
 export function clientDeclarations(): Declarations {
-  const exports = readFileSync(ENTRY, "utf8").match(/^export .*/gm) ?? [];
+  // The type parameters of a class are not exported with it.
+  const exports = readFileSync(ENTRY, "utf8").match(/^export [^<\n]*/gm) ?? [];
   const wanted = namesIn(exports.join("\n")).map((name) => ({ file: ENTRY, name, isExported: true }));
   const all = new Map<string, Declaration>();
   for (const { file, name, isExported } of wanted) {
