@@ -38,7 +38,7 @@ test("docs/reference/client.md shows a method with the options that it inherits,
   const page = pageText("docs/reference/client.md");
   const optionsOf = (method: string): string[] => {
     const section = page.split(/\n###? /).find((each) => each.startsWith(`${method}\n`)) ?? "";
-    const named = section.match(/(?<=^\| \[?`|^(Also|Options:).* `|^(Also|Options:) `)\w+/gm) ?? [];
+    const named = section.match(/(?<=^- \[?`|^(Also|Options:).* `|^(Also|Options:) `)\w+/gm) ?? [];
     const base = section.includes("all [common options]")
       ? "Common options"
       : /everything from \[(.*?)\]/.exec(section)?.[1];

@@ -7,12 +7,11 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { withBlock } from "../bench/shared/page-blocks.js";
 import { LIMITS } from "../src/core/config/limits.js";
-import { METRIC_GROUPS } from "../src/server/system/metrics.js";
-import { manualPages } from "./names-below.js";
-import { clientLimitsTable, clientReference } from "./reference/client.js";
-import { commandTables } from "./reference/commands.js";
-import { errorsTable, routesTable } from "./reference/http.js";
-import { tableOf, withUnit } from "./reference/markdown.js";
+import { METRIC_GROUPS, type Metric } from "../src/server/system/metrics.js";
+import { clientLimits, clientReference } from "./reference/client.js";
+import { commandLists } from "./reference/commands.js";
+import { HTTP_LISTS } from "./reference/http.js";
+import { codeList, listOf, tableOf, withUnit } from "./reference/markdown.js";
 import { refusedTable, servedTable } from "./reference/redis.js";
 import { SETTINGS_TABLES } from "./reference/settings.js";
 
@@ -20,13 +19,13 @@ export const ROOT = new URL("../../", import.meta.url);
 
 /** By page: the content of its tables, by name. */
 export const TABLES: Readonly<Record<string, Readonly<Record<string, () => string>>>> = {
-  "docs/reference/client.md": { reference: clientReference, limits: clientLimitsTable },
-  "docs/reference/command.md": { commands: commandTables },
+  "docs/reference/client.md": { reference: clientReference, limits: clientLimits },
+  "docs/reference/command.md": { commands: commandLists },
   "docs/reference/configuration.md": SETTINGS_TABLES,
-  "docs/reference/http.md": { routes: routesTable, errors: errorsTable },
+  "docs/reference/http.md": HTTP_LISTS,
   "docs/reference/redis-commands.md": { served: servedTable, refused: refusedTable },
-  "docs/reference/limits.md": { limits: limitsTable },
-  "docs/reference/metrics.md": { metrics: metricsTables },
+  "docs/reference/limits.md": { sizes: () => limitsTable(SIZES), operation: () => limitsTable(OPERATION) },
+  "docs/reference/metrics.md": { metrics: metricLists },
 };
 
 /** The text of the page with tables from the present code. */
@@ -42,42 +41,87 @@ export function pageText(page: string): string {
   return readFileSync(new URL(page, ROOT), "utf8");
 }
 
-/** These limits are listed even if no other page names them: the sizes that an application's requests can exceed. */
-const SIZES = [
+type LimitName = keyof typeof LIMITS;
+
+/** The sizes that an application's requests can exceed. */
+const SIZES: readonly LimitName[] = [
   "keyBytesMax",
   "valueBytesMax",
   "contentTypeBytesMax",
   "contextBytesMax",
   "elementBytesMax",
+  "stateBytesMax",
+  "siblingsMax",
+  "keptIdsMax",
   "batchItemsMax",
   "batchBytesMax",
   "listKeysMax",
   "rangeItemsMax",
 ];
 
-/** Lists the sizes above, the limits with an alias, and all that another page or an alert names. */
-function limitsTable(): string {
-  const pages = manualPages().filter((name) => !/^(reference\/)?(limits|client)/.test(name));
-  const texts = [...pages.map((name) => `docs/${name}`), "monitoring/alerts.yml"].map(pageText);
-  const words = new Set([...SIZES, ...texts.join(" ").split(/\W+/)]);
-  const rows = (Object.keys(LIMITS) as (keyof typeof LIMITS)[])
-    .filter((name) => words.has(name))
-    .map((name) => {
-      const { value, reason } = LIMITS[name];
-      return [`\`${name}\``, withUnit(name, value), reason];
-    });
+/** The limits that an operator has a reason to set. `murmur config limits` shows all. */
+const OPERATION: readonly LimitName[] = [
+  "requestDeadlineMs",
+  "requestDeadlineMsMax",
+  "slowRequestMs",
+  "idKeptMs",
+  "connectionsMax",
+  "requestsPendingMax",
+  "bodyBytesPendingMax",
+  "readBytesPendingMax",
+  "drainMsMax",
+  "hotKeyCacheMs",
+  "clockSkewMsMax",
+  "tombstoneCollectionIntervalMs",
+  "feedKeptMs",
+  "feedBytesMax",
+  "diskReserveBytes",
+  "hintAgeMsMax",
+  "hintBytesMax",
+  "scrubIntervalMs",
+  "backgroundIdlePercent",
+  "backgroundBusyPercent",
+  "backupHoldMsMax",
+  "subscriberBytesPendingMax",
+  "mergeMsMax",
+  "scriptMsMax",
+];
+
+function limitsTable(names: readonly LimitName[]): string {
+  const rows = names.map((name) => [`\`${name}\``, withUnit(name, LIMITS[name].value), LIMITS[name].reason]);
   return tableOf(["limit", "default", "meaning"], rows);
 }
 
-function metricsTables(): string {
+/** The page explains these labels once, above the lists. */
+const SHARED_LABELS = /^(the other node|the job, as in|the consistency level of|the first 50 buckets)/;
+
+/** Explains the metrics that an alert or a panel of Grafana uses, and names the others. */
+function metricLists(): string {
+  const watched =
+    ["monitoring/alerts.yml", "monitoring/grafana.json"]
+      .map(pageText)
+      .join()
+      .match(/murmur_\w+/g) ?? [];
+  const isWatched = (name: string) => watched.some((each) => each === name || each === `${name}_bucket`);
   const parts = Object.entries(METRIC_GROUPS).map(([heading, metrics]) => {
-    const rows = Object.entries(metrics).map(([name, { labels, help }]) => [
-      `\`${name}\``,
-      [help, ...Object.entries(labels).map(([label, values]) => `\`${label}\`: ${values}.`)].join(" "),
-    ]);
-    return `\n## ${heading}\n\n${tableOf(["metric", "tells, with its labels"], rows)}`;
+    const all = Object.entries<Metric>(metrics);
+    const items = all
+      .filter(([name]) => isWatched(name))
+      .map(([name, metric]) => [`\`${withLabels(name, metric)}\``, meaningOf(metric)]);
+    const others = all.filter(([name]) => !isWatched(name)).map(([name, metric]) => withLabels(name, metric));
+    return `\n## ${heading}\n\n${listOf(items)}${others.length === 0 ? "" : `\nAlso ${codeList(others)}.\n`}`;
   });
   return parts.join("");
+}
+
+function withLabels(name: string, { labels }: Metric): string {
+  const names = Object.keys(labels);
+  return names.length === 0 ? name : `${name}{${names.join(",")}}`;
+}
+
+function meaningOf({ help, labels }: Metric): string {
+  const explained = Object.entries(labels).filter(([, values]) => !SHARED_LABELS.test(values));
+  return [help, ...explained.map(([label, values]) => `\`${label}\`: ${values}.`)].join(" ");
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {

@@ -10,7 +10,7 @@ import {
   namesIn,
   splitAt,
 } from "./declarations.js";
-import { codeList, commentsIn, fenced, tableOf, withUnit } from "./markdown.js";
+import { codeList, commentsIn, fenced, listOf, withUnit } from "./markdown.js";
 
 /** Each of their methods gets a heading, with the name of the variable that the examples use. */
 const RECEIVERS: Readonly<Record<string, string>> = {
@@ -48,6 +48,12 @@ const SPELLING = / & SpeltLevels<\w+>/g;
 
 /** The last parameter of a method, if that has its options. */
 const OPTIONS = /(?<=\boptions\??): (\w+(?:<[^()]*>)?(?: & Paged)?)/;
+
+/** The fields of these types are explained. Those of the others have only their types, since editors explain them. */
+const EXPLAINED = /^(GetResult|CompareResult|MapEdit|Lock|\w+Error)$/;
+
+/** The limits that an application has a reason to set. The others are only named. */
+const LIMITS_EXPLAINED = ["requestsPendingMax", "socketsMax", "idleSocketMs", "answerBytesMax", "attemptsMax"];
 
 const COMMON = "Common options";
 /** Fewer names are quicker to read than a link is to follow. */
@@ -131,7 +137,8 @@ class ClientPage {
     const shown = signature.replace(/: \w+Options\b/, "");
     const table = this.table("option", [...new Map(options.map((option) => [option.name, option])).values()], heading);
     const comment = openingOf(overloads[0]?.comment).replace(/ Leave out `world`.*/, "");
-    return [`### ${heading}`, fenced(shown), comment, table, this.links(shown.slice(heading.length), heading)];
+    const links = this.links(shown.slice(heading.length), heading);
+    return [`### ${heading}`, `\`${shown}\``, `${comment} ${links}`, table];
   }
 
   private optionsOf(type: string): Member[] {
@@ -168,7 +175,7 @@ class ClientPage {
     if (!hasInnerUnion && fields.every((each) => each.length > 0) && (fields.length === 1 || aliased.includes("{"))) {
       return [
         fields
-          .map((each) => this.table("field", each, heading))
+          .map((each) => (EXPLAINED.test(type) ? this.table("field", each, heading) : this.fields(each, heading)))
           .map((each) => each.trim())
           .join("\n\nOr else:\n\n"),
       ];
@@ -177,6 +184,11 @@ class ClientPage {
     if (/\b(extends|keyof|infer)\b/.test(code))
       throw new Error(`${type} only guides the compiler: add it to PLAIN_FORMS`);
     return [fenced(code), this.links(code, heading)];
+  }
+
+  private fields(members: readonly Member[], heading: string): string {
+    const rows = members.map(({ code }) => this.rowOf(plain(code), "", heading));
+    return `${rows.map(([code]) => code).join(", ")}. ${rows.flatMap(([, links]) => links || []).join(" ")}`;
   }
 
   /** Explains the members that are new on the page, and names the others. */
@@ -206,7 +218,7 @@ class ClientPage {
     if (rows.every(([, meaning]) => meaning === "")) others.unshift(...rows.splice(0).map(([code]) => code as string));
     if (rows.length === 0)
       return others.length === 0 ? "" : `${kind === "option" ? "Options" : "Fields"}: ${others.join("; ")}.`;
-    return tableOf([kind, "meaning"], rows) + (others.length === 0 ? "" : `\nAlso ${others.join("; ")}.\n`);
+    return listOf(rows) + (others.length === 0 ? "" : `\nAlso ${others.join("; ")}.\n`);
   }
 
   /** The earlier heading with the most members, if these rows include them all. */
@@ -239,12 +251,14 @@ export function clientReference(): string {
   return new ClientPage().text();
 }
 
-export function clientLimitsTable(): string {
+export function clientLimits(): string {
   const comments = commentsIn("src/client/limits.ts");
-  const rows = Object.entries(CLIENT_LIMITS).map(([name, value]) => {
-    const comment = comments.get(name);
-    if (comment === undefined) throw new Error(`the client's limit ${name} needs a comment`);
-    return [`\`${name}\``, withUnit(name, value), comment];
-  });
-  return tableOf(["limit", "default", "meaning"], rows);
+  const all = Object.entries(CLIENT_LIMITS).map(([name, value]) => ({
+    name,
+    shown: `\`${name}\` (${withUnit(name, value)})`,
+  }));
+  const explained = all.filter(({ name }) => LIMITS_EXPLAINED.includes(name));
+  const others = all.filter((each) => !explained.includes(each)).map(({ shown }) => shown);
+  const list = listOf(explained.map(({ name, shown }) => [shown, comments.get(name) ?? ""]));
+  return `${list}\nThe others are explained in \`src/client/limits.ts\`: ${others.join(", ")}.\n`;
 }

@@ -1,14 +1,14 @@
 /** Makes the list of commands in docs/reference/command.md, with the groups and words of `murmur --help`. */
 import type { Command } from "commander";
 import { buildProgram } from "../../src/cli/program.js";
-import { tableOf } from "./markdown.js";
+import { listOf } from "./markdown.js";
 
-export function commandTables(): string {
+export function commandLists(): string {
   const program = buildProgram({ exitCode: 0, json: false });
   const commands = shownBelow(program);
   const parts = [...new Set(commands.map((command) => command.helpGroup()))].map((group) => {
     const rows = commands.filter((command) => command.helpGroup() === group).flatMap((command) => rowsOf(command, []));
-    return `\n**${group}**\n\n${tableOf(["command", "use it to"], rows)}`;
+    return `\n**${group}**\n\n${listOf(rows)}`;
   });
   return parts.join("");
 }

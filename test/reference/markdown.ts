@@ -8,8 +8,17 @@ export function tableOf(heads: readonly string[], rows: readonly (readonly strin
   return lines.join("");
 }
 
-/** A text in one line, with a link for each page of the docs that it names. */
+/** A list of names, each with its meaning. It reads better than a table where the meanings are sentences. */
+export function listOf(items: readonly (readonly string[])[]): string {
+  return items.map((parts) => `- ${lineOf(parts.filter((part) => part !== "").join(": "))}\n`).join("");
+}
+
 function cellOf(text: string): string {
+  return lineOf(text).replaceAll("|", "\\|");
+}
+
+/** A text in one line, with a link for each page of the docs that it names. */
+function lineOf(text: string): string {
   return text
     .replace(
       /docs\/((?:\w+\/)?([a-z-]+)\.md(?:#[\w-]+)?)/g,
@@ -17,7 +26,6 @@ function cellOf(text: string): string {
     )
     .replace(/```\w*/g, "`")
     .replace(/\s+/g, " ")
-    .replaceAll("|", "\\|")
     .trim();
 }
 

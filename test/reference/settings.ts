@@ -1,7 +1,7 @@
 /** Makes the tables of docs/reference/configuration.md from the schema of cluster.yaml. */
 import { z } from "zod";
 import { clusterShape, NAME_EXPECTED } from "../../src/server/cluster-file/schema.js";
-import { tableOf } from "./markdown.js";
+import { codeList, tableOf } from "./markdown.js";
 
 interface Setting {
   readonly key: string;
@@ -13,15 +13,15 @@ interface Setting {
 /** These keys have a table each. All others share that of the cluster. */
 const SECTIONS = ["nodes", "buckets", "redis", "security"];
 
+const INHERITED = "the cluster's";
+
 /** All settings but those of `defaults`, which has the keys of a bucket. */
 export function settings(): Setting[] {
   const { defaults: _, ...others } = clusterShape.shape;
   const all = Object.entries(others).flatMap(([key, type]) => settingsOf(type, key));
   return all.map((setting) => {
     const general = all.find(({ key }) => setting.key === `buckets.NAME.${key}`);
-    return general === undefined
-      ? setting
-      : { ...setting, values: `as for \`${general.key}\``, fallback: "the cluster's" };
+    return general === undefined ? setting : { ...setting, fallback: INHERITED };
   });
 }
 
@@ -48,10 +48,14 @@ function settingsOf(type: unknown, key: string): Setting[] {
 }
 
 function tableFor(section: string): string {
-  const rows = settings()
-    .filter(({ key }) => (SECTIONS.find((name) => key.startsWith(name)) ?? "cluster") === section)
+  const all = settings().filter(({ key }) => (SECTIONS.find((name) => key.startsWith(name)) ?? "cluster") === section);
+  const inherited = all.filter(({ fallback }) => fallback === INHERITED);
+  const rows = all
+    .filter((setting) => !inherited.includes(setting))
     .map(({ key, values, fallback, meaning }) => [`\`${key}\``, values, fallback, meaning]);
-  return tableOf(["key", "values", "default", "meaning"], rows);
+  const table = tableOf(["key", "values", "default", "meaning"], rows);
+  if (inherited.length === 0) return table;
+  return `${table}\nThese keys override the cluster's for one bucket: ${codeList(inherited.map(({ key }) => key))}.\n`;
 }
 
 export const SETTINGS_TABLES: Readonly<Record<string, () => string>> = Object.fromEntries(

@@ -2,8 +2,8 @@
  * All limits of MurmurDB, and the consistency levels.
  *
  * Every queue, cache and message has a limit with a name, a unit and a reason. `cluster.yaml` can set each of them by
- * its name under `limits:`. A full queue refuses early and never grows. The reasons are in docs/reference/limits.md,
- * which is made from `LIMITS`, and in the messages about wrong values.
+ * its name under `limits:`. A full queue refuses early and never grows. The reasons appear in `murmur config limits`,
+ * in docs/reference/limits.md, and in the messages about wrong values.
  */
 
 import { CORE_LIMITS } from "./core-limits.js";
@@ -402,5 +402,5 @@ export const READ_LEVEL_NAMES: readonly (typeof LEVEL_NAMES)[number][] = LEVEL_N
 /** The refusal of a name that is no limit. It guesses no name, because a similar one is often another limit. */
 export function unknownLimitText(name: string): string {
   const renamed = 'if it was renamed, the table "Renamed limits" in CHANGELOG.md has its new name';
-  return `expected the name of a limit, found "${name}"; ${renamed}, and docs/reference/limits.md lists the limits`;
+  return `expected the name of a limit, found "${name}"; ${renamed}, and \`murmur config limits\` lists the limits`;
 }

@@ -134,7 +134,7 @@ const BEHIND: readonly (readonly [lines: string, ...mistakes: string[]])[] = [
   [
     "limits: { valueBytesMax: 0, keyBytesMx: 1, contextBytesMax: 1.5 }",
     "6:26: limits.valueBytesMax: expected a whole number from 1 to 16777216, found 0; the largest value; while a value is written, each replica has all of it in memory",
-    '6:29: limits.keyBytesMx: expected the name of a limit, found "keyBytesMx"; if it was renamed, the table "Renamed limits" in CHANGELOG.md has its new name, and docs/reference/limits.md lists the limits',
+    '6:29: limits.keyBytesMx: expected the name of a limit, found "keyBytesMx"; if it was renamed, the table "Renamed limits" in CHANGELOG.md has its new name, and `murmur config limits` lists the limits',
     "6:61: limits.contextBytesMax: expected a whole number from 64 to 8192, found 1.5; the largest context; it travels in a header, and servers limit headers",
   ],
   [
