@@ -8,7 +8,7 @@
  * A delete removes the additions that its own read has found: all that this read had to meet (ownership.ts), and
  * perhaps others that began before the delete ended. If the delete carries the context of an earlier response, it
  * removes no addition that began after that response, and all that both the response and its own read had to meet. The
- * others fall under "increments that no majority has yet may stay" (docs/reference/types.md). A delete with an unknown outcome may
+ * others fall under "increments that no majority has yet may stay" (docs/types.md). A delete with an unknown outcome may
  * still happen later.
  */
 

@@ -163,7 +163,7 @@ export class MapModel extends ModelByKey<KeyModel> implements Model {
 
   /**
    * Checks that a register shows none of its values while a later one is there. If that one may be removed, the
-   * removal "can uncover an earlier value" (docs/reference/types.md).
+   * removal "can uncover an earlier value" (docs/types.md).
    */
   private checkOrder(asked: ClientOperation, shown: AddedValue, rivals: readonly AddedValue[]): void {
     const { fields, order } = this.modelOf(asked.key);

@@ -144,7 +144,7 @@ export class SiblingsModel extends ModelByKey<KeyModel> implements Model {
     };
   }
 
-  /** Below a majority, a delete without a context "may remove only what one replica has" (docs/reference/types.md). */
+  /** Below a majority, a delete without a context "may remove only what one replica has" (docs/types.md). */
   private metByDelete(asked: ClientOperation, change: UpdateRequest, values: readonly Value[]): Iterable<Value> {
     const { ownership } = this.world;
     const readsFirst = change.isNamed || asked.parts.some((part) => ownership.isMajority(asked.key, part));

@@ -64,7 +64,7 @@ const KEYS = 8;
 /** Only the first keys are written at ONE. Little is promised after such a write, which would blunt the other checks. */
 const WEAK_KEYS = 3;
 /**
- * In the other kinds, "a removal that has missed a write can uncover an earlier value" (docs/reference/types.md), as one at ONE may.
+ * In the other kinds, "a removal that has missed a write can uncover an earlier value" (docs/types.md), as one at ONE may.
  * The model has one value for each slot, and cannot express that.
  */
 const WEAKLY_REMOVED: readonly BucketKind[] = ["register", "row", "set"];
