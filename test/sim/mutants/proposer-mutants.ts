@@ -97,7 +97,11 @@ export const PROPOSER_MUTANTS: readonly DirectedMutant[] = [
     name: "record-stays-out-of-rows",
     defect: "the value of a first key is not merged with its record",
     killedBy: [LOCKS, "gets into rows"],
-    edits: [{ file: PROPOSER, find: 'hasSameValue && next.slot?.kind === "lock"', replace: "next.slot !== undefined" }],
+    edits: [
+      { file: PROPOSER, find: "(hasSameValue &&", replace: "(" },
+      { file: PROPOSER, find: "next.expiresAtMs === before?.expiresAtMs &&", replace: "" },
+      { file: PROPOSER, find: 'next.slot?.kind === "lock" &&', replace: "next.slot !== undefined &&" },
+    ],
   },
   {
     name: "value-under-lock-stays-out-of-rows",
