@@ -1,8 +1,8 @@
 /** The load generator of one store: a closed loop of one kind of call. */
-import { performance } from "node:perf_hooks";
-import { Histogram } from "../../src/testing/load/report.js";
 import type { LoadReport } from "../other-stores/load.js";
 import type { Access } from "../other-stores/store.js";
+import { closedLoop } from "../shared/closed-loop.js";
+import { Tally } from "../shared/tally.js";
 import { CALLS, type Call, type CallStore, fill } from "./calls.js";
 import { callStoreOf } from "./stores.js";
 
@@ -28,30 +28,9 @@ async function load(order: CallOrder): Promise<LoadReport> {
   filled ??= filledStore(order);
   const store = await filled;
   const call = CALLS.find(({ name }) => name === order.call) as Call;
-  const took = new Histogram();
-  let failures = 0;
-  let complaint: string | undefined;
-
-  const cpuBefore = process.cpuUsage();
-  const beginMs = performance.now();
-  const lane = async () => {
-    do {
-      const sentMs = performance.now();
-      try {
-        await call.make(store, order.keys, serial++);
-      } catch (error) {
-        failures++;
-        complaint = String(error);
-      }
-      took.record(performance.now() - sentMs);
-    } while (performance.now() < beginMs + order.lastingMs);
-  };
-  await Promise.all(Array.from({ length: order.inFlight }, lane));
-
-  const seconds = (performance.now() - beginMs) / 1000;
-  const { user, system } = process.cpuUsage(cpuBefore);
-  const answers = took.count - failures;
-  return { answers, failures, complaint, seconds, tookMs: took.toCounts(), cpuMicros: user + system };
+  const tally = new Tally();
+  await closedLoop(order.inFlight, order, () => tally.count(() => call.make(store, order.keys, serial++)));
+  return tally.report();
 }
 
 process.on("message", async (order: CallOrder) => process.send?.(await load(order)));

@@ -2,7 +2,7 @@
 import { randomBytes } from "node:crypto";
 import type { MurmurClientOptions } from "../../src/client/client.js";
 import { type Build, clientIn } from "../release/builds.js";
-import { inFlight } from "../shared/in-flight.js";
+import { inFlight } from "../shared/closed-loop.js";
 
 export interface WriterOrder {
   readonly build: Build;

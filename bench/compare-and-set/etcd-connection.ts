@@ -1,5 +1,5 @@
 /**
- * A client of etcd that needs little CPU, like closed-loop.ts: gRPC on a plain socket that stays open, one call at a time. The JSON
+ * A client of etcd that needs little CPU, like http-load.ts: gRPC on a plain socket that stays open, one call at a time. The JSON
  * gateway of etcd would be simpler, but it makes a second call inside the server.
  *
  * It knows only `Txn`, and writes the bytes of HTTP/2 and protobuf by hand. Of an answer it reads the few fields that it

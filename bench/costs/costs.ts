@@ -1,10 +1,9 @@
 /** The CPU time of the nodes for each call of cases.ts, on small and large inputs, and on request beside the last release. */
 import { Redis } from "ioredis";
-import { Histogram } from "../../src/testing/load/report.js";
-import type { LoadReport } from "../other-stores/load.js";
 import { NODES } from "../other-stores/store.js";
 import { type Build, clientIn, lastRelease, THIS_BUILD } from "../release/builds.js";
 import { ChosenStores, chosenRows, commandOf } from "../shared/choice.js";
+import { closedLoop } from "../shared/closed-loop.js";
 import { closingAfter, type Keep } from "../shared/closing.js";
 import { benchCluster, NODE_WARM_UP_MS, pidsOf, portsOf } from "../shared/cluster.js";
 import { cpuMicros } from "../shared/process-usage.js";
@@ -12,6 +11,7 @@ import type { BenchOptions, Result, Row } from "../shared/report.js";
 import { detailTable, perAnswer, samplesOf, tableOf } from "../shared/round-tables.js";
 import { type Arm, type Contender, failuresOf, Rounds } from "../shared/rounds.js";
 import { ratioSpread } from "../shared/spread.js";
+import { Tally } from "../shared/tally.js";
 import { CASES, type Call, type Case, CLUSTER, type Clients } from "./cases.js";
 
 const REDIS_CONNECTIONS = 16;
@@ -82,32 +82,13 @@ async function armsOf(keep: Keep, build: Build, cases: readonly SizedCase[]): Pr
 /** A closed loop. It runs in this process, because only the nodes' time counts. */
 function loadOf(call: Call, inFlight: number, { pids }: Contender): Arm["load"] {
   let serial = 0;
-  return async (lastingMs): Promise<LoadReport> => {
-    const took = new Histogram();
-    const errors: unknown[] = [];
-    const cpuBefore = process.cpuUsage();
-    const beginMs = performance.now();
+  return async (lastingMs) => {
+    const tally = new Tally();
     // The system counts CPU time in ticks, and a round without one would show a call as free.
     const microsBefore = cpuMicros(pids);
     const hasNoTick = () => microsBefore !== undefined && cpuMicros(pids) === microsBefore;
-    const lane = async () => {
-      do {
-        const sentMs = performance.now();
-        await call(serial++).catch((error) => errors.push(error));
-        took.record(performance.now() - sentMs);
-      } while (performance.now() < beginMs + lastingMs || hasNoTick());
-    };
-    await Promise.all(Array.from({ length: inFlight }, lane));
-
-    const { user, system } = process.cpuUsage(cpuBefore);
-    return {
-      answers: took.count - errors.length,
-      failures: errors.length,
-      complaint: errors.at(-1)?.toString(),
-      seconds: (performance.now() - beginMs) / 1000,
-      tookMs: took.toCounts(),
-      cpuMicros: user + system,
-    };
+    await closedLoop(inFlight, { lastingMs, needsLonger: hasNoTick }, () => tally.count(() => call(serial++)));
+    return tally.report();
   };
 }
 

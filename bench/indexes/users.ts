@@ -1,7 +1,7 @@
 /** The users that the bench `indexes` stores and finds, and how it measures requests in turns. */
 import type { Index } from "../../src/client/client.js";
 import { beginTurn } from "../profile/profile.js";
-import { perSecond } from "../shared/per-second.js";
+import { perSecond } from "../shared/closed-loop.js";
 import { BETWEEN_TURNS, rest } from "../shared/process-usage.js";
 
 export const INDEX = { name: "byScore", fields: ["score"] } as const;

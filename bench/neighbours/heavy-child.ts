@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { MurmurClient, MurmurError } from "../../src/client/client.js";
 import { type Build, clientIn } from "../release/builds.js";
+import { closedLoop } from "../shared/closed-loop.js";
 import { HEAVY_LOADS, type HeavyLoad } from "./loads.js";
 
 export interface HeavyOrder {
@@ -31,25 +32,20 @@ async function keepCalling(
   { callsInFlight, call }: HeavyLoad,
   { lastingMs, inFlightMax }: NonNullable<HeavyOrder["load"]>,
 ): Promise<HeavyReport> {
-  const startedMs = performance.now();
   const counts = { items: 0, calls: 0, failed: 0, timeouts: 0 };
-  const lane = async () => {
-    while (performance.now() - startedMs < lastingMs) {
-      try {
-        const items = await call(db, counts.calls++);
-        counts.items += items;
-      } catch (error) {
-        // The error is that of another build, so its class is not ours.
-        if (!("mayHaveApplied" in (error as Error))) throw error;
-        counts.failed++;
-        if ((error as MurmurError).code === "timeout") counts.timeouts++;
-        await sleep(PAUSE_AFTER_FAILURE_MS);
-      }
+  const seconds = await closedLoop(Math.min(callsInFlight, inFlightMax), { lastingMs }, async () => {
+    try {
+      const items = await call(db, counts.calls++);
+      counts.items += items;
+    } catch (error) {
+      // The error is that of another build, so its class is not ours.
+      if (!("mayHaveApplied" in (error as Error))) throw error;
+      counts.failed++;
+      if ((error as MurmurError).code === "timeout") counts.timeouts++;
+      await sleep(PAUSE_AFTER_FAILURE_MS);
     }
-  };
-
-  await Promise.all(Array.from({ length: Math.min(callsInFlight, inFlightMax) }, lane));
-  return { ...counts, seconds: (performance.now() - startedMs) / 1000 };
+  });
+  return { ...counts, seconds };
 }
 
 process.on("message", async ({ build, urls, timeoutMs, row, load }: HeavyOrder) => {

@@ -2,7 +2,7 @@
 import { randomBytes } from "node:crypto";
 import type { MurmurClient } from "../../src/client/client.js";
 import type { ClusterOptions } from "../../src/testing/start-cluster.js";
-import { inFlight } from "../shared/in-flight.js";
+import { inFlight } from "../shared/closed-loop.js";
 
 export interface Layout {
   readonly cluster: ClusterOptions;

@@ -3,9 +3,10 @@ import { randomInt } from "node:crypto";
 import { performance } from "node:perf_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
 import { drawKey, poisson } from "../../src/testing/load/plan.js";
-import { Histogram } from "../../src/testing/load/report.js";
 import { happens, SplitMix32 } from "../../src/util/seeded-random.js";
 import { eachOf } from "../../test/process-cluster.js";
+import { closedLoop } from "../shared/closed-loop.js";
+import { Tally } from "../shared/tally.js";
 import { clientOf, type StoreClient } from "./clients.js";
 import type { LoadOrder, LoadReport } from "./load.js";
 
@@ -40,50 +41,23 @@ async function load(order: LoadOrder): Promise<LoadReport> {
   const { arrivals, lastingMs } = order;
   const { readShare, level, distribution = "uniform", keysPerCall } = order.requests;
   const draw = drawKey(distribution, order.keys);
-  const took = new Histogram();
-  let failures = 0;
-  let complaint: string | undefined;
-  const cpuBefore = process.cpuUsage();
-  const beginMs = performance.now();
   const sendMany = async (first: number, length: number) => {
     const keys = Array.from({ length }, (_, index) => keyOf((first + index) % order.keys));
     if (!happens(random, readShare)) return void (await client.writeMany?.(keys, value, level));
     const found = await client.readMany?.(keys, level);
     if (found?.filter((each) => each === value).length !== length) throw new Error("other values were read");
   };
-  const send: Send = async (dueMs) => {
+  const request = async () => {
     const index = draw(random);
     const key = keyOf(index);
-    try {
-      if (keysPerCall !== undefined) await sendMany(index, keysPerCall);
-      else if (!happens(random, readShare)) await client.write(key, value, level);
-      else if ((await client.read(key, level)) !== value) throw new Error("another value was read");
-    } catch (error) {
-      failures++;
-      complaint = String(error);
-    }
-    // A request that has timed out belongs to the tail.
-    took.record(performance.now() - dueMs);
+    if (keysPerCall !== undefined) await sendMany(index, keysPerCall);
+    else if (!happens(random, readShare)) await client.write(key, value, level);
+    else if ((await client.read(key, level)) !== value) throw new Error("another value was read");
   };
-  if ("inFlight" in arrivals) await closedLoop(send, arrivals.inFlight, order);
-  else await openLoop(send, arrivals.perSecond, lastingMs);
-  const seconds = (performance.now() - beginMs) / 1000;
-  const { user, system } = process.cpuUsage(cpuBefore);
-  const answers = took.count - failures;
-  return { answers, failures, complaint, seconds, tookMs: took.toCounts(), cpuMicros: user + system };
-}
-
-async function closedLoop(send: Send, inFlight: number, { lastingMs, calls }: LoadOrder): Promise<void> {
-  const endsMs = performance.now() + lastingMs;
-  let begun = 0;
-  const goesOn = () => (calls === undefined ? begun < inFlight || performance.now() < endsMs : begun < calls);
-  const lane = async () => {
-    while (goesOn()) {
-      begun++;
-      await send(performance.now());
-    }
-  };
-  await Promise.all(Array.from({ length: inFlight }, lane));
+  const tally = new Tally();
+  if ("inFlight" in arrivals) await closedLoop(arrivals.inFlight, order, () => tally.count(request));
+  else await openLoop((dueMs) => tally.count(request, dueMs), arrivals.perSecond, lastingMs);
+  return tally.report();
 }
 
 /** Timers count whole milliseconds, which adds up to one to the latencies of every store. */

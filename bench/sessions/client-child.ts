@@ -2,9 +2,9 @@
 import { randomInt } from "node:crypto";
 import { MurmurClient, type MurmurClientOptions } from "../../src/client/client.js";
 import type { Session } from "../../src/client/sessions/types.js";
-import { Histogram } from "../../src/testing/load/report.js";
 import type { LoadReport } from "../other-stores/load.js";
-import { inFlight } from "../shared/in-flight.js";
+import { closedLoop, inFlight } from "../shared/closed-loop.js";
+import { Tally } from "../shared/tally.js";
 
 export type Work = "reads" | "read-back" | "puts" | "additions";
 /** A level, or a kind of session. A session of writes is the recipe of docs/sessions.md. */
@@ -69,10 +69,9 @@ class Users {
   }
 
   async load({ work, way, lanes, lastingMs }: Order): Promise<Report> {
-    const tally = new Tally();
     const ofSessions = way === "session" ? this.sessions : this.sessionsOfWrites;
     const plain = isLevel(way) ? bucketsOf(this.home, way) : undefined;
-    const cpuBefore = process.cpuUsage();
+    const tally = new ReadTally();
     const beginMs = performance.now();
     const isOver = () => performance.now() >= beginMs + lastingMs;
     const call = (lane: number) => {
@@ -85,22 +84,12 @@ class Users {
         work === "puts" ? registers.put(key, VALUE) : sets.addTo(key, `${randomInt(ELEMENTS)}`),
       );
     };
-    await inFlight(lanes, lanes, async (lane) => {
-      do await call(lane).catch((error) => tally.fail(error));
-      while (!isOver());
-    });
-    const { user, system } = process.cpuUsage(cpuBefore);
-    const { took, ...counts } = tally;
-    return {
-      ...counts,
-      seconds: (performance.now() - beginMs) / 1000,
-      tookMs: took.toCounts(),
-      cpuMicros: user + system,
-    };
+    await closedLoop(lanes, { lastingMs }, (_, lane) => call(lane).catch((error) => tally.fail(error)));
+    return { ...tally.report(), reads: tally.reads, staleReads: tally.staleReads };
   }
 
   /** A short session, which writes each of its keys and reads it back. A token carries it from server to server. */
-  private async visit(lane: number, way: Way, tally: Tally, isOver: () => boolean): Promise<void> {
+  private async visit(lane: number, way: Way, tally: ReadTally, isOver: () => boolean): Promise<void> {
     const user = ((this.visits[lane] ?? 0) + 1) % USERS_PER_LANE;
     this.visits[lane] = user;
     let token = "";
@@ -139,31 +128,14 @@ function bucketsOf(source: Pick<Session, "bucket">, consistency?: string): Bucke
   return { registers: source.bucket("registers", { consistency }), sets: source.bucket("sets", { consistency }) };
 }
 
-class Tally {
-  readonly took = new Histogram();
-  answers = 0;
+class ReadTally extends Tally {
   reads = 0;
   staleReads = 0;
-  failures = 0;
-  complaint: string | undefined = undefined;
-
-  async time<Result>(call: () => Promise<Result>): Promise<Result> {
-    const beginMs = performance.now();
-    const result = await call();
-    this.took.record(performance.now() - beginMs);
-    this.answers++;
-    return result;
-  }
 
   async read(call: () => Promise<{ readonly value?: unknown }>, written: string): Promise<void> {
     const { value } = await this.time(call);
     this.reads++;
     if (value !== written) this.staleReads++;
-  }
-
-  fail(error: unknown): void {
-    this.failures++;
-    this.complaint = String(error);
   }
 }
 

@@ -1,8 +1,9 @@
 /** The load generator of one store: a closed loop of requests at QUORUM, through the store's usual client. */
-import { Histogram } from "../../src/testing/load/report.js";
 import { clientOf, type StoreClient } from "../other-stores/clients.js";
 import type { LoadReport } from "../other-stores/load.js";
 import type { Access } from "../other-stores/store.js";
+import { closedLoop } from "../shared/closed-loop.js";
+import { Tally } from "../shared/tally.js";
 import { anyValue, keyOf } from "./values.js";
 
 /** Random keys for a time, or `count` keys: random ones that are overwritten, or the last ones, which are new. */
@@ -26,40 +27,23 @@ let connected: Promise<StoreClient> | undefined;
 async function load({ access, keys, valueBytes, inFlight, work }: Order): Promise<LoadReport> {
   connected ??= clientOf(access);
   const client = await connected;
-  const took = new Histogram();
-  let failures = 0;
-  let complaint: string | undefined;
-  const send = async (index: number): Promise<boolean> => {
-    const sentMs = performance.now();
-    try {
-      if (work.request !== "read") await client.write(keyOf(index), anyValue(valueBytes), "QUORUM");
-      else if (String(await client.read(keyOf(index), "QUORUM")).length !== valueBytes) {
-        throw new Error("a value was missing");
+  const send = async (key: string): Promise<void> => {
+    if (work.request !== "read") await client.write(key, anyValue(valueBytes), "QUORUM");
+    else if (String(await client.read(key, "QUORUM")).length !== valueBytes) throw new Error("a value was missing");
+  };
+  const isNew = work.request === "insert";
+  const tally = new Tally();
+  await closedLoop(inFlight, "count" in work ? { calls: work.count } : work, async (sent) => {
+    const index = isNew ? keys - 1 - sent : Math.floor(Math.random() * keys);
+    for (let left = isNew ? INSERT_ATTEMPTS : 1; left > 0; left--) {
+      try {
+        return await tally.time(() => send(keyOf(index)));
+      } catch (error) {
+        tally.fail(error);
       }
-      took.record(performance.now() - sentMs);
-      return true;
-    } catch (error) {
-      failures++;
-      complaint = String(error);
-      return false;
     }
-  };
-  const cpuBefore = process.cpuUsage();
-  const beginMs = performance.now();
-  let sent = 0;
-  const goesOn = () => ("count" in work ? sent < work.count : performance.now() < beginMs + work.lastingMs);
-  const loop = async () => {
-    while (goesOn()) {
-      sent++;
-      const isNew = work.request === "insert";
-      const index = isNew ? keys - sent : Math.floor(Math.random() * keys);
-      for (let left = isNew ? INSERT_ATTEMPTS : 1; left > 0 && !(await send(index)); left--);
-    }
-  };
-  await Promise.all(Array.from({ length: inFlight }, loop));
-  const seconds = (performance.now() - beginMs) / 1000;
-  const { user, system } = process.cpuUsage(cpuBefore);
-  return { answers: took.count, failures, complaint, seconds, tookMs: took.toCounts(), cpuMicros: user + system };
+  });
+  return tally.report();
 }
 
 process.on("message", async (order: Order) => process.send?.(await load(order)));

@@ -3,8 +3,8 @@ import type { MurmurClient } from "../../src/client/client.js";
 import type { Bucket } from "../../src/client/types/bucket-types.js";
 import { drawKey } from "../../src/testing/load/plan.js";
 import type { Random } from "../../src/util/seeded-random.js";
+import { inFlight } from "../shared/closed-loop.js";
 import { patiently } from "../shared/findings.js";
-import { inFlight } from "../shared/in-flight.js";
 import type { Checks, Registers } from "./model.js";
 
 export interface Load {
