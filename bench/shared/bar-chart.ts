@@ -4,7 +4,7 @@
  * The axis begins at zero, so that lengths compare like values. If the values differ too much it is logarithmic, and
  * says so. The chart has its own colours and a light background, so it looks the same in a browser and in a README.
  */
-import { escaped, tickText } from "../../src/cli/bench/svg.js";
+import { chartFile, escaped, MARGIN_PX, tickText } from "../../src/cli/bench/svg.js";
 import type { Spread } from "./spread.js";
 
 export interface Bar {
@@ -28,7 +28,6 @@ export interface BarChart {
 /** If the largest bar is longer than this times the smallest, a linear axis would show only the large ones. */
 const LINEAR_RATIO_MAX = 30;
 const WIDTH_PX = 860;
-const MARGIN_PX = 16;
 const HEAD_PX = 64;
 const ROW_PX = 24;
 const BAR_PX = 14;
@@ -36,10 +35,7 @@ const CHARACTER_PX = 6.8;
 const VALUE_PX = 70;
 
 const STYLE = `
-  text { font: 12px system-ui, "Segoe UI", Helvetica, Arial, sans-serif; fill: #1f2933 }
-  .title { font-size: 15px; font-weight: 600 }
-  .faint { fill: #616e7c }
-  .grid { stroke: #e4e7eb }
+  .faint { font-size: 12px }
   .bar { fill: #2f6f9f }
   .reference { fill: #9aa5b1 }
   .whisker { stroke: #102a43; stroke-width: 1.5 }`;
@@ -57,19 +53,11 @@ export function barChart({ title, axis, footer, bars }: BarChart): string {
   });
   const marks = drawn.map((bar, index) => barMark(bar, scale, labelPx, HEAD_PX + index * ROW_PX));
   const unit = `${axis}${scale.isLogarithmic ? ", logarithmic axis" : ""}`;
-  const lines = [
-    `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH_PX} ${heightPx}" role="img">`,
-    `<title>${escaped(title)}</title>`,
-    `<style>${STYLE}\n</style>`,
-    `<rect width="${WIDTH_PX}" height="${heightPx}" fill="#fcfcfd"/>`,
-    `<text class="title" x="${MARGIN_PX}" y="26">${escaped(title)}</text>`,
+  return chartFile({ title, footer, widthPx: WIDTH_PX, heightPx, style: STYLE, background: "#fcfcfd" }, [
     `<text class="faint" x="${MARGIN_PX}" y="46">${escaped(unit)}; whiskers: least to most</text>`,
     ...grid,
     ...marks,
-    `<text class="faint" x="${MARGIN_PX}" y="${heightPx - 12}">${escaped(footer)}</text>`,
-    "</svg>",
-  ];
-  return `${lines.join("\n")}\n`;
+  ]);
 }
 
 interface Scale {

@@ -1,5 +1,5 @@
 /** Draws measures over the time of a run as SVG: panels below one another, with the middle third shaded. */
-import { decadesOf, escaped, place, powersOf, tickText } from "../../src/cli/bench/svg.js";
+import { chartFile, decadesOf, escaped, MARGIN_PX, place, powersOf, tickText } from "../../src/cli/bench/svg.js";
 import { niceStep } from "./bar-chart.js";
 
 export interface TimeCurve {
@@ -26,7 +26,6 @@ export interface Timeline {
 }
 
 const WIDTH_PX = 860;
-const MARGIN_PX = 16;
 const HEAD_PX = 40;
 const PANEL_PX = 180;
 const KEY_PX = 120;
@@ -36,11 +35,6 @@ const PLOT = { left: 76, right: 828, top: 40, bottom: 152 } as const;
 const NAMED_EVENTS_MAX = 14;
 
 const STYLE = `
-  text { font: 12px system-ui, "Segoe UI", Helvetica, Arial, sans-serif; fill: #1f2933 }
-  .title { font-size: 15px; font-weight: 600 }
-  .panel { font-weight: 600 }
-  .faint { fill: #616e7c; font-size: 11px }
-  .grid { stroke: #e4e7eb }
   .event { stroke: #9aa5b1; stroke-dasharray: 2 3 }
   .curve, .key { fill: none; stroke-width: 1.4; stroke-linejoin: round }
   .c0 { stroke: #1f6fb2; stroke-width: 2.2 }
@@ -49,19 +43,11 @@ const STYLE = `
 
 export function timeChart(title: string, timeline: Timeline, footer: string): string {
   const heightPx = HEAD_PX + timeline.panels.length * PANEL_PX + 30;
-  const lines = [
-    `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH_PX} ${heightPx}" role="img">`,
-    `<title>${escaped(title)}</title>`,
-    `<style>${STYLE}\n</style>`,
-    `<rect width="${WIDTH_PX}" height="${heightPx}" fill="#fff"/>`,
-    `<text class="title" x="${MARGIN_PX}" y="26">${escaped(title)}</text>`,
-    ...timeline.panels.map(
-      (panel, index) => `<g transform="translate(0 ${HEAD_PX + index * PANEL_PX})">${panelMarks(panel, timeline)}</g>`,
-    ),
-    `<text class="faint" x="${MARGIN_PX}" y="${heightPx - 12}">The middle third is shaded. ${escaped(footer)}</text>`,
-    "</svg>",
-  ];
-  return `${lines.join("\n")}\n`;
+  const marks = timeline.panels.map(
+    (panel, index) => `<g transform="translate(0 ${HEAD_PX + index * PANEL_PX})">${panelMarks(panel, timeline)}</g>`,
+  );
+  const file = { title, footer: `The middle third is shaded. ${footer}`, widthPx: WIDTH_PX, heightPx, style: STYLE };
+  return chartFile(file, marks);
 }
 
 function panelMarks(panel: TimePanel, { minutes, events, panels }: Timeline): string {

@@ -19,8 +19,18 @@ interface CurveChart {
   readonly footer: string;
 }
 
+interface ChartFile {
+  readonly title: string;
+  readonly footer: string;
+  readonly widthPx: number;
+  readonly heightPx: number;
+  /** These rules follow those of `COMMON_STYLE`. */
+  readonly style: string;
+  readonly background?: string;
+}
+
 const WIDTH_PX = 872;
-const MARGIN_PX = 16;
+export const MARGIN_PX = 16;
 const HEAD_PX = 50;
 const FOOT_PX = 26;
 /** The room around the plot of a panel, for its title, its legend and the numbers of its axes. */
@@ -30,12 +40,13 @@ const TOP_PX = 52;
 const BOTTOM_PX = 28;
 const CHARACTER_PX = 6.6;
 
-const STYLE = `
+const COMMON_STYLE = `
   text { font: 12px system-ui, "Segoe UI", Helvetica, Arial, sans-serif; fill: #1f2933 }
   .title { font-size: 15px; font-weight: 600 }
   .panel { font-weight: 600 }
   .faint { fill: #616e7c; font-size: 11px }
-  .grid { stroke: #e4e7eb }
+  .grid { stroke: #e4e7eb }`;
+const CURVE_STYLE = `
   .curve, .key { fill: none; stroke-width: 2.2; stroke-linejoin: round }
   .subject { stroke: #1f6fb2 }
   .reference { stroke: #d9822b }
@@ -69,14 +80,22 @@ export function curveChart({ title, panels, footer }: CurveChart): string {
     const y = HEAD_PX + Math.floor(index / columns) * frame.heightPx;
     return `<g transform="translate(${x} ${y})">${panelMarks(panel, frame)}</g>`;
   });
-  const lines = [
-    `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH_PX} ${heightPx}" role="img">`,
-    `<title>${escaped(title)}</title>`,
-    `<style>${STYLE}\n</style>`,
-    `<rect width="${WIDTH_PX}" height="${heightPx}" fill="#fff"/>`,
-    `<text class="title" x="${MARGIN_PX}" y="26">${escaped(title)}</text>`,
+  return chartFile({ title, footer, widthPx: WIDTH_PX, heightPx, style: CURVE_STYLE }, [
     `<text class="faint" x="${MARGIN_PX}" y="44">the share that took longer than a time; further left is better</text>`,
     ...drawn,
+  ]);
+}
+
+/** Puts the marks of any kind of chart between a title and a footer. */
+export function chartFile(file: ChartFile, marks: readonly string[]): string {
+  const { title, footer, widthPx, heightPx, style, background = "#fff" } = file;
+  const lines = [
+    `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${widthPx} ${heightPx}" role="img">`,
+    `<title>${escaped(title)}</title>`,
+    `<style>${COMMON_STYLE}${style}\n</style>`,
+    `<rect width="${widthPx}" height="${heightPx}" fill="${background}"/>`,
+    `<text class="title" x="${MARGIN_PX}" y="26">${escaped(title)}</text>`,
+    ...marks,
     `<text class="faint" x="${MARGIN_PX}" y="${heightPx - 12}">${escaped(footer)}</text>`,
     "</svg>",
   ];
