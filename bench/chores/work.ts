@@ -25,8 +25,6 @@ export interface ChoreDeps {
 
 export interface Chore {
   readonly name: string;
-  /** The words for it in the docs. */
-  readonly text: string;
   readonly needsImport?: true;
   run(deps: ChoreDeps): Promise<unknown>;
 }
@@ -44,41 +42,32 @@ const LOOK_EVERY_MS = 250;
 export const NODES_WORK_MS_MAX = 600_000;
 
 /** The control: latency above that of this row comes from queues in the nodes, and not from the shared cores. */
-export const BUSY_CORES: Chore = { name: "busy-cores", text: "other programs on all cores", run: occupyCores };
+export const BUSY_CORES: Chore = { name: "busy-cores", run: occupyCores };
 
 export const IMPORT: Chore = {
   name: "import",
-  text: "an import",
   run: (deps) => murmur(deps, `import ${ORDERS_FILE} --bucket orders --key id`),
 };
 
 /** The chores that a client does. */
 export const BULK_CHORES: readonly Chore[] = [
   IMPORT,
-  {
-    name: "export",
-    text: "an export",
-    needsImport: true,
-    run: (deps) => murmur(deps, "export orders --output out.ndjson"),
-  },
-  { name: "batches", text: "4 batches of 500 puts in flight", run: (deps) => writeInBulk(deps, 4, 500) },
-  { name: "flood", text: "500 puts in flight", run: (deps) => writeInBulk(deps, 500, 1) },
+  { name: "export", needsImport: true, run: (deps) => murmur(deps, "export orders --output out.ndjson") },
+  { name: "batches", run: (deps) => writeInBulk(deps, 4, 500) },
+  { name: "flood", run: (deps) => writeInBulk(deps, 500, 1) },
 ];
 
-export const CONTROLS: readonly Chore[] = [
-  { name: "calm", text: "nothing", run: ({ lastingMs }) => sleep(lastingMs) },
-  BUSY_CORES,
-];
+export const CONTROLS: readonly Chore[] = [{ name: "calm", run: ({ lastingMs }) => sleep(lastingMs) }, BUSY_CORES];
 
 /** The chores that stop nodes come late, because a node is slow until V8 has compiled its code again. */
 export const NODE_CHORES: readonly Chore[] = [
-  { name: "backup", text: "a backup", needsImport: true, run: (deps) => murmur(deps, "backup backup") },
-  { name: "index", text: "an index's build and drop", needsImport: true, run: buildAndDropIndex },
-  { name: "repair", text: "a repair", needsImport: true, run: (deps) => murmur(deps, "repair") },
-  { name: "restart", text: "a rolling restart", needsImport: true, run: restartAll },
-  { name: "kill", text: "a node's crash and return", needsImport: true, run: killAndStart },
-  { name: "new-disk", text: "the refill of a new disk", needsImport: true, run: replaceDisk },
-  { name: "drop", text: "a bucket's drop", needsImport: true, run: dropBucket },
+  { name: "backup", needsImport: true, run: (deps) => murmur(deps, "backup backup") },
+  { name: "index", needsImport: true, run: buildAndDropIndex },
+  { name: "repair", needsImport: true, run: (deps) => murmur(deps, "repair") },
+  { name: "restart", needsImport: true, run: restartAll },
+  { name: "kill", needsImport: true, run: killAndStart },
+  { name: "new-disk", needsImport: true, run: replaceDisk },
+  { name: "drop", needsImport: true, run: dropBucket },
 ];
 
 function occupyCores(deps: ChoreDeps): Promise<unknown> {

@@ -6,8 +6,6 @@ import { hangSyncs, slowSyncs, withSyncFaults } from "../../test/sync-faults.js"
 
 export interface Fault {
   readonly name: string;
-  /** The words for the published table. */
-  readonly text: string;
   /** A fault lasts as long as its cluster. */
   begin(node: TestNode): unknown;
 }
@@ -32,11 +30,11 @@ const LATE_MS = 200;
 const DISTANCE_MS = 40;
 
 export const FAULTS: readonly Fault[] = [
-  { name: "healthy", text: "is healthy", begin: () => {} },
-  { name: "kill", text: "is killed", begin: (node) => node.kill() },
-  { name: "slow-disk", text: `takes ${SLOW_SYNC_MS} ms for a sync`, begin: (node) => slowSyncs(node, SLOW_SYNC_MS) },
-  { name: "hung-disk", text: "has a hung disk", begin: hangSyncs },
-  { name: "late", text: `sends all ${LATE_MS} ms late`, begin: ({ pid }) => process.kill(pid as number, "SIGURG") },
+  { name: "healthy", begin: () => {} },
+  { name: "kill", begin: (node) => node.kill() },
+  { name: "slow-disk", begin: (node) => slowSyncs(node, SLOW_SYNC_MS) },
+  { name: "hung-disk", begin: hangSyncs },
+  { name: "late", begin: ({ pid }) => process.kill(pid as number, "SIGURG") },
 ];
 
 const LAYOUTS: readonly Layout[] = [
