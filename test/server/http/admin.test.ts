@@ -312,9 +312,10 @@ test("the API's description has every query parameter", async () => {
     const names = parameters.filter((parameter) => parameter.in === "query").map(({ name }) => name);
     assert.ok(names.length >= 2, method);
     // Only row buckets have cells, only agreed ones take a fencing token, and only sets and maps are read in parts.
-    // They, sessions and the stamps of calls have tests of their own.
+    // They, sessions, the stamps of calls, and `expiresAt`, which excludes `ttl`, have tests of their own.
     const parts = ["has", "size", "field"];
-    const plain = names.filter((name) => !["sort", "fence", "seen", "actor", "above", ...parts].includes(name));
+    const special = ["sort", "fence", "seen", "actor", "above", "expiresAt", ...parts];
+    const plain = names.filter((name) => !special.includes(name));
     assert.ok(names.includes("sort"), method);
     if (method === "get") for (const part of parts) assert.ok(names.includes(part), part);
     const query = plain.map((name) => `${name}=${values[name]}`).join("&");
