@@ -112,7 +112,7 @@ test("if the same owner has added to its sum since, a delete with the older cont
     assert.ok(!outcome.ok);
     const { kind, detail, mayHaveApplied } = outcome.failure;
     assert.deepEqual([kind, mayHaveApplied], ["outdated-context", false]);
-    assert.match(detail, /read the key again and repeat this with the new context, or with none/);
+    assert.match(detail, /subtract it by adding its negative/);
   }
   assert.equal(textOf(read(cluster)), '{"value":8}');
   contextAfter(write(cluster, "n2", DELETE));
