@@ -457,6 +457,7 @@ class OtherReplicas {
 
 const KEY_SEED = 0x69646b65;
 const BODY_SEED = 0x6964626f;
+const ANY_TOUCH: Op = { kind: "touch", expiry: { atMs: 0, isDefault: false } };
 
 /**
  * The id that replicas keep of an `Idempotency-Key` and its operation: hashes, so that every id takes the same few
@@ -466,6 +467,6 @@ const BODY_SEED = 0x6964626f;
  */
 export function changeIdOf(key: string, op: Op): ChangeId {
   const writer = new Writer();
-  writeOp(writer, op.kind === "put" ? { ...op, expiresAtMs: undefined } : op);
+  writeOp(writer, op.kind === "put" ? { ...op, expiresAtMs: undefined } : op.kind === "touch" ? ANY_TOUCH : op);
   return { id: hash128(KEY_SEED, utf8(key)), body: hash128(BODY_SEED, writer.finish()).subarray(0, BODY_BYTES) };
 }

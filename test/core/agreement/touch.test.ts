@@ -70,7 +70,8 @@ test("the replay of a touch extends nothing", () => {
   const cluster = new ExpiringCluster();
   const endMs = cluster.timeIn(HOUR_MS);
   cluster.set(1, 1000);
-  for (const op of [until(endMs), until(endMs + 5)]) assert.ok(touch(cluster, op, { id: changeIdOf("once", op) }));
+  for (const op of [until(endMs), until(endMs + 5)])
+    assert.equal(touch(cluster, op, { id: changeIdOf("once", op) }), true);
   assert.equal(expiryIn(cluster), endMs);
 });
 

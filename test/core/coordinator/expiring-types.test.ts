@@ -164,6 +164,17 @@ test("a retry with a later deadline is the same change, and revives nothing", ()
   assert.equal(cluster.value, "absent");
 });
 
+test("the retry of a touch succeeds, and extends nothing", () => {
+  const cluster = new ExpiryCluster();
+  cluster.change("n1", add(1, cluster.after(1000)));
+  const first = cluster.after(HOUR_MS);
+  for (const expiry of [first, until(first.atMs + 5)]) {
+    const op = { kind: "touch", expiry } as const;
+    assert.equal(cluster.change("n1", op, "QUORUM", { id: changeIdOf("once", op) }), "present");
+  }
+  assert.equal(cluster.view().contents[0]?.expiresAtMs, first.atMs);
+});
+
 test("summed increments keep the latest deadline, and a refused expiry fails only its own", () => {
   const cluster = new ExpiryCluster({ coalesceMs: 20 });
   const latest = cluster.after(9000);
