@@ -98,6 +98,12 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
     killedBy: [RULES, "a replay neither extends"],
   },
   {
+    name: "sum-beside-a-removal",
+    defect: "a permanent counter adds up an increment that one of its lives has removed",
+    edits: [{ file: "core/crdt/lives/ids-in-lives.js", find: "sharing.length === 0", replace: "true" }],
+    killedBy: [RULES, "stays apart when ids are forgotten"],
+  },
+  {
     name: "deadline-in-fingerprint",
     defect: "a retry with a later deadline counts as another operation",
     edits: [

@@ -4,7 +4,7 @@
  * Two replicas may have applied one change in different lives. It then stays in both under its first stamp, so it lasts
  * as long as either of them, and counts once where they are shown together.
  */
-import { Writer } from "../../../util/bytes.js";
+import { equalBytes, NO_BYTES, Writer } from "../../../util/bytes.js";
 import { type Context, covers, joinContexts } from "../causal-context.js";
 import { coversAnyStampOf } from "../dot-store.js";
 import type { Forgotten, Lattice } from "../lattice.js";
@@ -22,11 +22,11 @@ export function idMethods<Inner>(inner: InnerLattice<Inner>): Partial<Lattice<Wi
       return state instanceof Expiring ? partsOf(state).map(seenIn).reduce(joinContexts) : seenIn(state);
     },
     ...(pendingUpTo && {
-      pendingUpTo: (state, upToUs) => pendingIn(inner, state, (part) => pendingUpTo(part, upToUs)),
+      pendingUpTo: (state, upToUs) => pendingIn(inner, state, upToUs),
     }),
     ...(fold && {
       fold: (state, upToUs) =>
-        mapParts(state, (part, life) => (life && !mayFold(inner, expiringOf(state), life) ? part : fold(part, upToUs))),
+        mapParts(state, (part, life) => (mayFold(inner, expiringOf(state), life, upToUs) ? fold(part, upToUs) : part)),
     }),
     ...(withSumsOf && { withSumsOf: (state, folded, forgotten) => withSums(inner, state, folded, forgotten) }),
   };
@@ -58,26 +58,55 @@ function otherStampsOf({ to, learnt }: Renaming): Renaming[] {
   return learnt.filter((stamp) => stamp !== to).map((stamp) => ({ from: undefined, to: stamp, learnt: [to] }));
 }
 
+/** Whether a life, or else the lasting part, may add up its pending increments. */
+function mayFold<Inner>(
+  inner: InnerLattice<Inner>,
+  state: Expiring<Inner>,
+  life: Life<Inner> | undefined,
+  upToUs: number,
+): boolean {
+  return life === undefined ? mayFoldLasting(inner, state, upToUs) : mayFoldLife(inner, state, life);
+}
+
 /**
- * Whether a life may add up its pending increments. One that another part has too would count in both sums, so they stay
- * apart until the next change unites the lives, or a vote removes one.
+ * An increment that another part has too would count in both sums, so they stay apart until the next change unites the
+ * lives, or a vote removes one.
  */
-function mayFold<Inner>(inner: InnerLattice<Inner>, { lasting, lives }: Expiring<Inner>, life: Life<Inner>): boolean {
+function mayFoldLife<Inner>(
+  inner: InnerLattice<Inner>,
+  { lasting, lives }: Expiring<Inner>,
+  life: Life<Inner>,
+): boolean {
   const others = [lasting, ...lives.flatMap((each) => (each === life ? [] : [each.inner]))];
   return !others.some((part) => shareActors(inner, part, life.inner));
 }
 
-/** Each life adds up its own increments, so the replicas must also agree on which life has which. */
-function pendingIn<Inner>(
+/**
+ * The lasting part is never united with a life, so it cannot wait for that. It waits only if its sum would change the
+ * value: an increment that a life has removed would return within the sum, or would take the whole sum with it.
+ */
+function mayFoldLasting<Inner>(
   inner: InnerLattice<Inner>,
-  state: WithLives<Inner>,
-  pendingOf: (part: Inner) => Uint8Array,
-): Uint8Array {
-  if (!(state instanceof Expiring)) return pendingOf(state);
-  const writer = new Writer().raw(pendingOf(state.lasting));
+  { lasting, lives }: Expiring<Inner>,
+  upToUs: number,
+): boolean {
+  const sharing = lives.filter((life) => shareActors(inner, lasting, life.inner));
+  const valueWith = (part: Inner) => {
+    const merged = sharing.reduce((value, life) => inner.merge(value, life.inner), part);
+    return inner.view(merged, 0).contents[0]?.value ?? NO_BYTES;
+  };
+  return sharing.length === 0 || equalBytes(valueWith(lasting), valueWith(inner.fold?.(lasting, upToUs) ?? lasting));
+}
+
+/** Each part adds up its own increments, so the replicas must also agree on which part has which. */
+function pendingIn<Inner>(inner: InnerLattice<Inner>, state: WithLives<Inner>, upToUs: number): Uint8Array {
+  const pendingUpTo = inner.pendingUpTo as NonNullable<Lattice<Inner>["pendingUpTo"]>;
+  if (!(state instanceof Expiring)) return pendingUpTo(state, upToUs);
+  const writer = new Writer();
+  if (mayFoldLasting(inner, state, upToUs)) writer.raw(pendingUpTo(state.lasting, upToUs));
   for (const life of state.lives) {
-    const pending = pendingOf(life.inner);
-    if (pending.length > 0 && mayFold(inner, state, life)) writer.long(pending);
+    const pending = pendingUpTo(life.inner, upToUs);
+    if (pending.length > 0 && mayFoldLife(inner, state, life)) writer.long(pending);
   }
   return writer.finish();
 }

@@ -198,6 +198,23 @@ for (const type of TYPES) {
     assert.deepEqual(key.marksAt(2), [1, 2]);
   });
 
+  for (const isLast of [true, false]) {
+    const place = isLast ? "after" : "before";
+    rule(
+      `a deleted change that is applied again ${place} a permanent one stays apart when ids are forgotten`,
+      (key) => {
+        key.mark(1, 1, until(5000), { idempotencyKey: "twice", aheadMs: isLast ? 1 : 0 });
+        key.change(1, DELETE);
+        for (const mark of isLast ? [2, 1] : [1, 2])
+          key.mark(0, mark, undefined, { idempotencyKey: mark === 1 ? "twice" : "once" });
+        key.syncAll();
+        key.store(0, key.lattice.forget(key.states[0], 2_000_000));
+        key.syncAll();
+        assert.deepEqual(key.marksAt(2), [2]);
+      },
+    );
+  }
+
   rule("lives do not pile up while no vote ends them", (key) => {
     const bytesAfter = (lives: number) => {
       for (let index = 0; index < lives; index++) {
@@ -255,6 +272,16 @@ for (const type of TYPES) {
     assert.ok(!hasAllSeen(key.contextAt(1), seen, false));
   });
 }
+
+test("a permanent counter adds up its increments although a life has one of them too", () => {
+  const key = new ExpiringKey("counter");
+  key.mark(1, 0, until(5000), { idempotencyKey: "0" });
+  for (let mark = 0; mark < 50; mark++) key.mark(0, mark, undefined, { idempotencyKey: `${mark}` });
+  key.syncAll();
+  key.store(0, key.lattice.forget(key.states[0], 2_000_000));
+  assert.equal(key.marksAt(0).length, 50);
+  assert.ok(key.bytesAt(0) < 300, `${key.bytesAt(0)} bytes`);
+});
 
 test("removals of a set's elements leave nothing behind, whichever lives their contexts cover", () => {
   const key = new ExpiringKey("set");
