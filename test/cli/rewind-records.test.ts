@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ClusterStatus } from "../../src/api/reports/reports.js";
 import { Cluster } from "../../src/cli/connection/cluster.js";
+import type { OpBody } from "../../src/cli/export/exported.js";
 import type { Address } from "../../src/cli/export/from-cluster.js";
 import { type Content, correctionsOf, isHalfCorrected } from "../../src/cli/rewind/corrections.js";
 import { differencesOf, differencesText } from "../../src/cli/rewind/differences.js";
@@ -85,6 +86,25 @@ test("a counter gets its past expiry, by a delete if it has another one now", ()
   }
   assert.deepEqual(correctionsOf("counter", [], count(5, "2020-01-01T00:00:00Z")), []);
   assert.equal(differencesText(differencesOf(count(5), count(5, soon))), `(expiry): (none) -> ${soon}`);
+});
+
+test("a set or a map that is larger than a batch is written anew in chunks, and an interruption loses none", () => {
+  const expiresAt = new Date(Date.now() + 3_600_000).toISOString();
+  const names = Array.from({ length: 5000 }, (_, index) => `${index}`.padEnd(1000, "x"));
+  const wholes = { set: { add: names }, map: { set: Object.fromEntries(names.map((name) => [name, 1])) } };
+  const namesIn = ({ op }: OpBody) => JSON.parse(op).add ?? Object.keys(JSON.parse(op).set);
+  for (const [type, whole] of Object.entries(wholes)) {
+    const past = [{ op: JSON.stringify(whole), expiresAt }];
+    const [first, ...chunks] = correctionsOf(type, op(whole), past) as ["delete", OpBody, ...OpBody[]];
+    assert.equal(first, "delete");
+    assert.ok(chunks.every((chunk) => chunk.op.length < 2 ** 21 && chunk.expiresAt === expiresAt));
+    assert.deepEqual(chunks.flatMap(namesIn), names);
+
+    assert.deepEqual(correctionsOf(type, [], past), chunks);
+    for (const damaged of [op(whole), []]) assert.ok(isHalfCorrected(type, [chunks[0]], damaged, past));
+    const foreign = { op: type === "set" ? '{"add":["new"]}' : '{"set":{"new":1}}', expiresAt };
+    assert.ok(!isHalfCorrected(type, [foreign], op(whole), past));
+  }
 });
 
 test("a correction that has timed out is sent again only while the record is still damaged", async (context) => {

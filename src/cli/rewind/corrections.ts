@@ -11,6 +11,8 @@ export type Correction = Content | "delete";
 const EXPIRY_TOLERANCE_MS = 2000;
 const AMOUNT_MAX = BigInt(Number.MAX_SAFE_INTEGER);
 const EMPTY_SET = '{"add":[]}';
+/** A set or a map may be larger than a batch. One that is deleted first would then be lost, so it is written in chunks. */
+const CHUNK_BYTES = 1024 * 1024;
 
 /** The writes in the order in which they must be made. There are none if the contents are equal. */
 export function correctionsOf(type: string, present: readonly Content[], past: readonly Content[]): Correction[] {
@@ -22,9 +24,10 @@ export function correctionsOf(type: string, present: readonly Content[], past: r
   if (!("op" in to)) return wanted;
   const edits = type === "counter" ? counterEdits : type === "set" ? setEdits : mapEdits;
   const from = present[0] as OpBody | undefined;
-  const editsFrom = (base?: string) => edits(to.op, base).map((op) => ({ op, expiresAt: to.expiresAt }));
+  const dated = (op: string) => ({ op, expiresAt: to.expiresAt });
+  if (from === undefined || hasSameExpiry(from, to)) return edits(to.op, from?.op).flatMap(chunksOf).map(dated);
   // No change shortens the life of a counter, a set or a map.
-  return from === undefined || hasSameExpiry(from, to) ? editsFrom(from?.op) : ["delete", ...editsFrom()];
+  return ["delete", ...edits(to.op).flatMap(chunksOf).map(dated)];
 }
 
 /** Whether a record needs no correction. */
@@ -45,16 +48,33 @@ export function isHalfCorrected(
   damaged: readonly Content[],
   past: readonly Content[],
 ): boolean {
-  const [removal, addition] = correctionsOf(type, damaged, past);
-  if (addition !== undefined && removal === "delete") return present.length === 0;
+  const corrections = correctionsOf(type, damaged, past);
+  const [removal, addition] = corrections;
+  if (addition !== undefined && removal === "delete" && present.length === 0) return true;
   if (addition === undefined || type === "counter") return false;
   if (type === "siblings") return present.length > 0 && areEqual(present, unexpired(past).slice(0, present.length));
+
+  if (lacksOnlyChunks(type, present, past, corrections)) return true;
+  if (removal === "delete" || damaged.length === 0) return false;
 
   // The damaged set or map must differ from the present one by exactly the removal.
   const from = (damaged[0] as OpBody).op;
   const to = (present[0] as OpBody | undefined)?.op;
   const edits = type === "set" ? setEdits(to ?? EMPTY_SET, from) : mapEdits(to ?? "{}", from);
   return edits.length === 1 && edits[0] === (removal as OpBody).op;
+}
+
+/** Whether a set or a map has got some chunks of its corrections, and has nothing that its past did not have. */
+function lacksOnlyChunks(
+  type: string,
+  present: readonly Content[],
+  past: readonly Content[],
+  corrections: readonly Correction[],
+): boolean {
+  const isRemoval = (each: Correction) => each === "delete" || membersOf((each as OpBody).op).has("remove");
+  const additions = corrections.filter((each) => !isRemoval(each));
+  const hasProgressed = correctionsOf(type, present, past).length < additions.length;
+  return hasProgressed && correctionsOf(type, past, present).every(isRemoval);
 }
 
 function unexpired(contents: readonly Content[]): Content[] {
@@ -118,6 +138,29 @@ function mapEdits(to: string, from = "{}"): string[] {
   });
   const names = surplus.map(([name]) => name);
   return [...listEdit("remove", names), ...(parts.length === 0 ? [] : [`{${parts.join(",")}}`])];
+}
+
+/** An edit as several edits, of which each has about `CHUNK_BYTES` at most. */
+function chunksOf(edit: string): string[] {
+  if (Buffer.byteLength(edit) <= CHUNK_BYTES) return [edit];
+  return [...membersOf(edit)].flatMap(([part, json]) => {
+    const isList = json.startsWith("[");
+    const entries = isList
+      ? (JSON.parse(json) as string[]).map((element) => JSON.stringify(element))
+      : [...membersOf(json)].map(([name, value]) => `${JSON.stringify(name)}:${value}`);
+    const chunks: string[][] = [];
+    let leftBytes = 0;
+    for (const entry of entries) {
+      const bytes = Buffer.byteLength(entry) + 1;
+      if (bytes > leftBytes) {
+        chunks.push([]);
+        leftBytes = CHUNK_BYTES;
+      }
+      chunks.at(-1)?.push(entry);
+      leftBytes -= bytes;
+    }
+    return chunks.map((chunk) => (isList ? `{"${part}":[${chunk.join(",")}]}` : `{"${part}":{${chunk.join(",")}}}`));
+  });
 }
 
 function listEdit(verb: string, names: readonly string[]): string[] {
