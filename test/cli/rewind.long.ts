@@ -98,6 +98,17 @@ test("each type is put back, in place and into a new bucket, and the printed com
   }
 });
 
+test("the different times of the undo's backups, which are not named, get no warning", async () => {
+  await write("hosts", 0, 2, [text("good")]);
+  const [folder, at] = await backUp("hosts");
+  await write("hosts", 0, 2, [text("bad")]);
+  for (const node of ["n1", "n2"]) await murmur(`backup ${folder} ${node}`);
+
+  const { stderr } = await murmur(`bucket rewind hosts --from-backup ${folder} --at ${at} --yes`);
+  assert.match(stderr, /to undo the rewind/);
+  assert.doesNotMatch(stderr, /between these times/);
+});
+
 test("nothing is written without a way back and a yes, and then only what differs within the prefix", async () => {
   await write("notes", 0, 12, [text("good")]);
   const [folder] = await backUp("guards");
@@ -113,6 +124,7 @@ test("nothing is written without a way back and a yes, and then only what differ
   assert.match(stderr, /notes: 0 to create, 1 to update, 1 to delete, 2 equal/);
   const refusal = await refused(`${rewind} --yes`, /no fresh backup/);
   const [backup = "", again = ""] = refusal.match(/(?<=^murmur ).*/gm) ?? [];
+  assert.match(backup, / --together$/, "other buckets may have transactions");
   await murmur(backup);
   await refused(again, /nothing was changed/, "n\n");
   await refused(again, /give --yes/);

@@ -146,7 +146,8 @@ export class BackupSource implements ExportSource {
     this.cluster = (backups.at(-1) as Backup).cluster;
     this.backup = times.join(" and ");
     if (point === undefined && !options.isQuiet) say(`reading the backup ${this.backup}`);
-    if (times.length > 1) say("a key that was changed or deleted between these times may have its earlier value");
+    if (times.length > 1 && !options.isQuiet)
+      say("a key that was changed or deleted between these times may have its earlier value");
     this.bucket =
       bucketInBackup(
         name,

@@ -135,9 +135,10 @@ export class Undo {
       reason === undefined ? `${lack} undo the rewind ${NO_UNDO}` : `the undo would fail ${NO_UNDO}: ${reason}`;
     if (dir === undefined) throw failure(`nothing was changed, because ${cause}`);
 
-    const together = this.past.source.bucket.kind.isAgreed;
-    const backup = commandLine("backup", [dir], { config: this.inherited.config, together });
-    const remedy = `run the first command on each host${together ? " at the same time" : ""}, and then the second`;
+    // A backup has all buckets, so it needs a common hold even if this bucket has no transactions.
+    const backup = commandLine("backup", [dir], { config: this.inherited.config, together: true });
+    const remedy =
+      "run the first command on all hosts at the same time, with --data if the nodes have that option (under systemd, start murmur-backup.service instead), and then the second";
     throw failure(`nothing was changed, because ${cause}\n${remedy}:\n${backup}\n${this.again}`);
   }
 }
