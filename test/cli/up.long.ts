@@ -113,6 +113,7 @@ test("when a cluster is running on the same ports, it is named: this one, or ano
   const again = await start(["up", "--config", cluster.file]).ended;
   assert.equal(again.code, 1);
   assert.ok(again.stderr.includes(`\nThe cluster test is already running at ${cluster.url("n1")}\n`), again.stderr);
+  assert.match(again.stderr, /^To start a node that is down: .*murmur node ID --config /m);
   const file = join(cluster.folder, "billing.yaml");
   cluster.writeFile(file, { cluster: "billing" });
   const other = await start(["up", "--config", file, "--data", join(cluster.folder, "billing")]).ended;

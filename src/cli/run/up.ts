@@ -53,7 +53,7 @@ export async function up(options: UpOptions): Promise<ExitCode> {
     stopping.begin();
     const exitCode = await stopping.finished();
     if (start === undefined) return exitCode;
-    throw new CommandFailure(EXIT.failure, `${start.failure}${await runningCluster(config, path)}`);
+    throw new CommandFailure(EXIT.failure, `${start.failure}${await runningCluster(config, path, data)}`);
   }
   const playground = port === undefined ? undefined : await openPlayground(port, config, children);
   if (options.json) reportReady(children, start.started, playground?.url);
@@ -99,11 +99,12 @@ async function startAll(children: readonly NodeProcess[], logs: NodeLogs): Promi
 }
 
 /** Names the cluster that already uses the address of a node, which is the most common reason for a failed start. */
-async function runningCluster(config: ClusterConfig, path: string | undefined): Promise<string> {
+async function runningCluster(config: ClusterConfig, path?: string, data?: string): Promise<string> {
   const url = urlOf(config.nodes[0] as NodeConfig);
   try {
     await expectedOf(config, path).confirm(url);
-    return `\nThe cluster ${config.cluster} is already running at ${url}`;
+    const startOne = commandLine("node", ["ID"], { config: path, data });
+    return `\nThe cluster ${config.cluster} is already running at ${url}\nTo start a node that is down: ${startOne}`;
   } catch (error) {
     return error instanceof OtherCluster ? `\n${error.message}` : "";
   }
