@@ -5,10 +5,14 @@ import { execFile } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { type Bucket, type Change, type ChangesOptions, MurmurClient } from "../../src/client/client.js";
 import { Pool } from "../../src/client/connection/pool.js";
+import { SharedReader } from "../../src/client/feed/shared-reader.js";
+import { WatchReads } from "../../src/client/feed/watch-reads.js";
+import type { Watch } from "../../src/client/feed/watches.js";
 import type { ClientDeps } from "../../src/client/shared.js";
 import { murmur, temporaryFolder } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
@@ -216,6 +220,27 @@ test("steady watches tell the node their keys, and a further watch between them 
   assert.equal((await later.next()).value?.kind, "put");
   await Promise.all([first.return(), second.return(), later.return()]);
   for (const name of ["b", "c", "other"]) await bucket.delete(`steady-${name}`);
+});
+
+test("a watch does not read its key again when the feed repeats the state that it has", async (context) => {
+  const bucket = node.db.bucket("registers");
+  const reads = context.mock.method(WatchReads.prototype, "states").mock;
+  const added = context.mock.method(SharedReader.prototype, "add").mock;
+  const watch = bucket.watch("repeated");
+  await watch.next();
+  const inner = added.calls[0]?.arguments[0] as Watch;
+  const told = context.mock.method(inner, "onChange").mock;
+  await bucket.put("repeated", 1);
+  assert.equal((await watch.next()).value?.kind, "put");
+
+  const readsBefore = reads.callCount();
+  const next = watch.next();
+  inner.onChange(told.calls[0]?.arguments[0]);
+  await setImmediate();
+  assert.equal(reads.callCount(), readsBefore);
+  await bucket.delete("repeated");
+  assert.equal((await next).value?.kind, "delete");
+  await watch.return();
 });
 
 test("a malformed list of wanted keys is refused", async () => {

@@ -142,13 +142,20 @@ export function changeOf<Value>(
 const REMEMBERED_MAX = 5000;
 const UNHASHED_CHARACTERS_MAX = 512;
 
+/** A short text that is the same for equal states of a key. */
+export function fingerprintOf({ kind, context, value, siblings, expiresAt }: ChangeResponse): string {
+  const whole = `${kind} ${context} ${expiresAt} ${siblings?.map((each) => each.value).join() ?? value}`;
+  return whole.length <= UNHASHED_CHARACTERS_MAX ? whole : createHash("sha256").update(whole).digest("base64");
+}
+
 /** The states that a reader has yielded lately. Each replica's journal has an entry for a write, so most come again. */
 export class YieldedStates {
   private recent = new Map<string, string>();
   private older = new Map<string, string>();
 
   /** Notes a change. Returns false if it has the state that was last yielded for its key. */
-  add({ kind, key, key64, sort, context, value, siblings, expiresAt }: ChangeResponse): boolean {
+  add(change: ChangeResponse): boolean {
+    const { kind, key, key64, sort } = change;
     // After these the reader has dropped states, and needs those that are still there once more.
     if (kind === "reset" || kind === "clear") {
       this.recent.clear();
@@ -156,8 +163,7 @@ export class YieldedStates {
       return true;
     }
     const id = JSON.stringify([key, key64, sort]);
-    const whole = `${kind} ${context} ${expiresAt} ${siblings?.map((each) => each.value).join() ?? value}`;
-    const state = whole.length <= UNHASHED_CHARACTERS_MAX ? whole : createHash("sha256").update(whole).digest("base64");
+    const state = fingerprintOf(change);
     if ((this.recent.get(id) ?? this.older.get(id)) === state) return false;
     if (this.recent.size >= REMEMBERED_MAX) {
       this.older = this.recent;

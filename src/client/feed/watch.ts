@@ -16,7 +16,7 @@ import { callersContext, type InContext } from "../time/callers-context.js";
 import { closable } from "../time/closable.js";
 import { described } from "../values/json.js";
 import { Backlog, type Work } from "./backlog.js";
-import { AT_QUORUM, changeOf, YieldedStates } from "./changes.js";
+import { AT_QUORUM, changeOf, fingerprintOf, YieldedStates } from "./changes.js";
 import { SharedReader } from "./shared-reader.js";
 import type { WatchedChange, WatchOptions } from "./types.js";
 import { type State, WatchReads } from "./watch-reads.js";
@@ -48,6 +48,12 @@ class KeyWatch implements Watch {
   private readonly backlog = new Backlog();
   private readonly reads: WatchReads;
   private isOfRow = false;
+  /**
+   * The fingerprints of the feed's latest state of a single key or cell, and of the state that was read last. Each replica
+   * has an entry for a write, so the feed may tell of a state again, which then needs no read.
+   */
+  private announced: string | undefined;
+  private lastRead: string | undefined;
   private failure: { readonly reason: unknown } | undefined;
   private wake: (() => void) | undefined;
 
@@ -80,7 +86,8 @@ class KeyWatch implements Watch {
 
   onChange(change?: ChangeResponse): void {
     if (this.isOfRow && change !== undefined) this.backlog.add(change);
-    else if (change?.sort === undefined || change.sort === this.options.sort) this.backlog.addAll();
+    else if (change === undefined || change.kind === "clear") this.backlog.addAll();
+    else if (change.sort === this.options.sort) this.announced = fingerprintOf(change);
     else return;
     this.wake?.();
   }
@@ -99,6 +106,8 @@ class KeyWatch implements Watch {
     const { backlog, shared } = this;
     for (;;) {
       this.throwIfFailed();
+      if (this.announced !== undefined && this.announced !== this.lastRead) backlog.addAll();
+      this.announced = undefined;
       const nowMs = nodesNowMs();
       const work = backlog.take(nowMs);
       if (work !== undefined) return work;
@@ -121,7 +130,10 @@ class KeyWatch implements Watch {
     yield* clears;
     const pages = isAll && this.isOfRow ? reads.listing() : reads.states(isAll ? [options.sort] : sorts, "never");
     for await (const states of pages) {
-      for (const state of states) this.backlog.onRead(state, nodesNowMs());
+      for (const state of states) {
+        this.backlog.onRead(state, nodesNowMs());
+        if (!this.isOfRow) this.lastRead = fingerprintOf(state);
+      }
       yield* options.merge === "never" ? states : await reads.merged(states);
     }
   }

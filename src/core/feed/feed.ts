@@ -4,7 +4,7 @@
  * Each node has a journal of the keys that changed on its disk (core/feed/journal.ts). A *round* asks all nodes for
  * their next entries, reads those keys (feed-page.ts), and moves the cursor (feed-cursor.ts). A node that is down or late
  * keeps its place, and is read later. After a round without changes, the nodes are asked to say when they have entries,
- * and the first that does begins the next round.
+ * and the next round begins when the replicas of a write have said so, or soon after the first of them.
  */
 
 import { NO_BYTES } from "../../util/bytes.js";
@@ -52,6 +52,11 @@ const RESERVE_SHARE = 0.05;
 const UNHEARD_PAUSE_MS = 20;
 /** How long an empty page is held back if a node was not read, because its reader will ask again at once. */
 const UNREAD_PAUSE_MS = 100;
+/**
+ * How long a round waits for the other replicas of a write after the first has its entry. An entry that misses the round
+ * costs another round and another page, for the same state.
+ */
+const GATHER_MS = 5;
 
 const START_AGAIN = "read all keys, and follow the feed from a new cursor that was taken before";
 
@@ -310,12 +315,18 @@ class Reader {
     // Rounds go on without entries too: they move the mark, and find nodes that have come back.
     const holdMs = this.hasMore ? 0 : Math.min(leftMs, HOLD_MS_MAX);
     this.after(holdMs, () => (holdMs < leftMs ? this.beginRound() : this.respond()));
+    const expected = Math.min(this.replicas, nodes.length);
+    let woken = 0;
+    const onEntries = () => {
+      if (++woken >= expected) this.beginRound();
+      else if (woken === 1) this.after(GATHER_MS, () => this.beginRound());
+    };
     for (const node of this.hasMore ? [] : nodes) {
       const position = placeOf(cursor, node)?.position ?? 0;
       const { filter, wantedKeys, number: reader } = this;
       const wait = { kind: "journal-wait", feed: cursor.feed, position, filter, reader, holdMs, wantedKeys } as const;
       everyNode.rpc.call(node, wait, holdMs + many.limits.requestDeadlineMs, (reply) => {
-        if (this.waiting === waiting && reply?.kind === "journal-wait-reply" && reply.hasEntries) this.beginRound();
+        if (this.waiting === waiting && reply?.kind === "journal-wait-reply" && reply.hasEntries) onEntries();
       });
     }
   }

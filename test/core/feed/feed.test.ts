@@ -105,6 +105,20 @@ test("a waiting reader is answered a few milliseconds after a write of a key tha
   }
 });
 
+test("a waiting reader gets a write on one page, although its replicas store it one after the other", () => {
+  const cluster = new FeedCluster();
+  cluster.storage("n3").delaySyncs(4);
+  const reader = new Follower(cluster);
+  for (const at of cluster.ids) {
+    const { outcomes } = reader.begin({ waitMs: 5000 });
+    cluster.run(50);
+    cluster.put("k", at, at);
+    cluster.run(50);
+    assert.deepEqual(reader.take(outcomes[0] as ChangesPage), [`k=${at}`]);
+    assert.deepEqual(reader.page(), []);
+  }
+});
+
 test("a wait ends by its time, by its caller, or when the node stops", () => {
   const cluster = new FeedCluster();
   const reader = new Follower(cluster);
