@@ -15,6 +15,8 @@ import { Tally } from "../shared/tally.js";
 import { CASES, type Call, type Case, CLUSTER, type Clients } from "./cases.js";
 
 const REDIS_CONNECTIONS = 16;
+/** Only CPU time is measured, so the calls wait for cold nodes and for a busy machine. */
+const TIMEOUT_MS = 30_000;
 
 /** A case at one of its sizes. */
 type SizedCase = Case & { readonly size: number };
@@ -65,7 +67,7 @@ async function armsOf(keep: Keep, build: Build, cases: readonly SizedCase[]): Pr
   const cluster = await benchCluster(keep, { nodes: NODES, ...CLUSTER }, build);
   const store: Contender = { name: build.name, pids: pidsOf(cluster), warmUpMs: NODE_WARM_UP_MS };
   const Client = await clientIn(build);
-  const newClient = () => keep(new Client({ nodes: cluster.urls, hedge: "never" }));
+  const newClient = () => keep(new Client({ nodes: cluster.urls, hedge: "never", timeoutMs: TIMEOUT_MS }));
   const port = portsOf(cluster)[0] as number;
   const connections = Array.from({ length: REDIS_CONNECTIONS }, () => new Redis(port, "127.0.0.1"));
   for (const connection of connections) keep({ close: async () => connection.disconnect() });

@@ -60,9 +60,8 @@ const WAIT_MS_MIN = 5;
 const BYTES_PER_WAIT_MS = 2048;
 /** It never waits for them longer than this share of its timeout. */
 const WAIT_SHARE = 1 / 4;
-/** The most changes in one write. Each one with an id copies the record's list of ids. */
+/** The most changes in one write. */
 const CHANGES_MAX = 128;
-const CHANGES_WITH_IDS_MAX = 64;
 /** The changes of a write that was refused are divided into so many groups. */
 const PARTS_AFTER_REFUSAL = 4;
 /** The refusals that a single change of a shared write can cause. */
@@ -207,14 +206,14 @@ function nameOf({ bucket, key, sort }: Address): string {
 }
 
 function changeOf(deps: CoordinatorDeps, { request, stored, requester, done }: OfferedChange, nowMs: number): Change {
-  const { op, context, id, isMinimal, timeoutMs, checkedAtVersion = deps.ring.topologyVersion } = request;
+  const { op, context, isMinimal, timeoutMs, checkedAtVersion = deps.ring.topologyVersion } = request;
   return {
     // A drop while the change waits must not send it to the next generation of its bucket.
     request: checkedAtVersion === request.checkedAtVersion ? request : { ...request, checkedAtVersion },
     requester,
     done,
     kind: kindOf(request, deps.latticeOf(stored.bucket).readsFirst(op, context), checkedAtVersion),
-    groupMax: id === undefined ? CHANGES_MAX : CHANGES_WITH_IDS_MAX,
+    groupMax: CHANGES_MAX,
     op,
     bytes: bytesOfOp(op),
     isShown: isMinimal !== true,

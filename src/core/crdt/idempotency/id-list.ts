@@ -110,6 +110,11 @@ export class IdList {
     return this.withChanges([{ name: nameOf(id), dots: [dot] }]);
   }
 
+  /** Adds ids of which none is known yet. */
+  withAll(added: IdList): IdList {
+    return added.count === 0 ? this : this.withChanges(added.changes());
+  }
+
   /** The first stamp of each change. */
   firstStamps(): Stamp[] {
     return this.changes().map(({ dots }) => dots[0]);

@@ -54,8 +54,8 @@ test("fifty increments with ids make two updates, also through a node that is no
 
 test("a batch's increments with ids share writes of a bounded size", () => {
   const cluster = started();
-  assert.ok(cluster.batch("n1", { reads: [], writes: increments(100) }).writes.every(({ ok }) => ok));
-  assert.deepEqual([updatesOf(cluster), countOf(cluster)], [3, 100]);
+  assert.ok(cluster.batch("n1", { reads: [], writes: increments(200) }).writes.every(({ ok }) => ok));
+  assert.deepEqual([updatesOf(cluster), countOf(cluster)], [3, 200]);
 });
 
 test("an id counts once if it is twice in a shared write, and in those of other nodes", () => {
