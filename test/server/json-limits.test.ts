@@ -13,7 +13,9 @@ import { responseText } from "../../src/server/http/json-values.js";
 import { RawDynamo } from "./dynamodb/tables-harness.js";
 import { startEdge, type TestEdge } from "./http/harness.js";
 
-const TOKENS = new Map(ROLES.map((role) => [role, newToken()]));
+// The role `backup` cannot be given for single buckets.
+const BUCKET_ROLES = ROLES.filter((role) => role !== "backup");
+const TOKENS = new Map(BUCKET_ROLES.map((role) => [role, newToken()]));
 const nested = (levels: number) => `${"[".repeat(levels)}${"]".repeat(levels)}`;
 const listOf = (count: number, json: string) => `[${`${json},`.repeat(count - 1)}${json}]`;
 const DEEP = nested(100_000);
@@ -58,9 +60,9 @@ test("a token that no body could entitle is refused before a large body is parse
     ["BatchWriteItem", ["write", "admin"]],
     ["TransactWriteItems", ["read", "write", "admin"]],
     ["CreateTable", ["admin"]],
-    ["ListTables", ROLES],
+    ["ListTables", BUCKET_ROLES],
   ] as [string, readonly Role[]][]) {
-    for (const role of ROLES) {
+    for (const role of BUCKET_ROLES) {
       const expected = entitled.includes(role) ? /^ValidationException: .* deeper than 100 levels/ : /^AccessDenied/;
       assert.match(await dynamo(role).result(operation, body), expected, `${operation} with ${role}`);
     }
