@@ -58,6 +58,7 @@ const OPTIONS = {
     token: "secret",
     onGap: () => {},
     onReset: () => {},
+    onProgress: () => {},
     remember: "writes",
     onError: () => {},
   },
