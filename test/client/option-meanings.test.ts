@@ -254,7 +254,7 @@ test("the tables have each option and each call of the client", () => {
   // A query of an index refuses every option that it does not take: see indexes.test.ts.
   assert.deepEqual(
     methods.filter((name) => !(name in CALLS) && name !== "index" && !inner.includes(name)),
-    ["watch"],
+    ["deleteAll", "watch"],
   );
 });
 
@@ -276,6 +276,12 @@ test("each option of the constructor works, is harmless, or is refused", async (
   };
   // The only datacenter is the one that `datacenter` names, so the requests stay the same.
   assert.deepEqual(await mistakesOf([...DEFAULTS, "datacenter"], run), ["datacenter is ignored"]);
+});
+
+test("each option of deleteAll works, is harmless, or is refused", async () => {
+  const run = (options: never) => db.bucket("b").deleteAll(spread({ prefix: "p" }, options));
+  // This cluster lists no keys, so nothing is written.
+  assert.deepEqual(await mistakesOf([...REMOVE, "readLevel", "limit"], run), ["w is ignored"]);
 });
 
 test("subscribe refuses filters that it does not have, and a position to replay from", async () => {

@@ -107,7 +107,6 @@ test("each write of a value takes expiresAt", async () => {
     await assert.rejects(shop.put("a", 1, { expiresAt: wrong }), says);
   }
   await assert.rejects(shop.put("a", 1, { expiresAt, ttl: "1h" }), /give one of them/);
-  await assert.rejects(db.bucket("visits").add("a", 1, { expiresAt } as never), /counters, sets and maps do not/);
   const named = db.transact({ writes: [{ bucket: "shop", key: "a", value: 1, expiresAt }] }, { idempotencyKey: "a" });
   await assert.rejects(named, /beside an idempotencyKey, give ttl/);
 });

@@ -15,7 +15,7 @@ import { startEdge, type TestEdge } from "./http/harness.js";
 
 // The role `backup` cannot be given for single buckets.
 const BUCKET_ROLES = ROLES.filter((role) => role !== "backup");
-const TOKENS = new Map(BUCKET_ROLES.map((role) => [role, newToken()]));
+const TOKENS = new Map<Role, string>(BUCKET_ROLES.map((role) => [role, newToken()]));
 const nested = (levels: number) => `${"[".repeat(levels)}${"]".repeat(levels)}`;
 const listOf = (count: number, json: string) => `[${`${json},`.repeat(count - 1)}${json}]`;
 const DEEP = nested(100_000);
