@@ -60,9 +60,10 @@ describe("keys", () => {
     const operations = { get: "read", put: "put", delete: "delete", add: "post" } as const;
     for (const [name, operation] of Object.entries(operations)) {
       const { options } = commands.find((command) => command.name() === name) ?? assert.fail(name);
-      // `--return` is sent as the header Prefer.
+      // `--return` is sent as the header Prefer, and `--expires-at` excludes `--ttl`.
       const sent = options.filter(
-        (option) => option.long !== "--return" && PARAMETERS[operation].has(option.attributeName()),
+        (option) =>
+          !["--return", "--expires-at"].includes(`${option.long}`) && PARAMETERS[operation].has(option.attributeName()),
       );
       const flags = sent.map((option) => (option.isBoolean() ? `${option.long}` : `${option.long}=30s`));
       await murmur([name, "users", "ada", ...flags, "--node", node.url]);

@@ -363,7 +363,7 @@ test("a bucket is created once, and what contradicts it or its keys is told", as
     /^1 .*can only share one that is in use: create other with the replication 3, or .*layout set --replication 1/,
   );
   assert.match(await run("bucket create other --type sett"), /^2 .*did you mean set\?/);
-  assert.match(await run("bucket create other --type set --ttl 1s"), /^2 .*expected a bucket of type register/);
+  assert.match(await run("bucket create other --type redis --ttl 1s"), /^2 .*expire one by one, with EXPIRE/);
   log.stores.set("n3", { buckets: ["users"] });
   assert.match(await run("bucket create users --type counter"), /^1 .*has keys already \(at n3\)/);
   assert.match(await run("bucket create users --ttl 1h"), /^0 /);
