@@ -62,6 +62,7 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     defect: "a change that may have been made is made again over a newer one",
     walk: "agreement",
     edits: [
+      { file: JUDGE, find: "const request = withKeptExpiry", replace: "let request = withKeptExpiry" },
       {
         file: JUDGE,
         find: "const ruling = ",
