@@ -388,6 +388,12 @@ test("events are counted once while a node is down, long after a single counter 
   );
   context.after(() => cluster.reset());
   await cluster.kill("n3");
+  // While a node counts all replicas as up, it lets a key have spare ids.
+  for (const id of ["n1", "n2"]) {
+    const seenNodes = async (): Promise<{ node: string; state: string }[]> =>
+      JSON.parse(await (await fetch(`${cluster.node(id).url}/v1/cluster`)).text()).nodes;
+    await eventually(seenNodes, (nodes) => nodes.some(({ node, state }) => node === "n3" && state === "down"));
+  }
 
   const inOneCell = ({ id }: { id: string }) => usage.add("outage", 1, { sort: "day", idempotencyKey: id });
   await assert.rejects(
