@@ -7,6 +7,7 @@ import assert from "node:assert/strict";
 import { execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import {
+  chmodSync,
   chownSync,
   existsSync,
   mkdirSync,
@@ -135,6 +136,8 @@ async function passThrough(file: string, from: string, to: string, types: string
   await run("import", file, "--bucket", from, "--key", "id", "--from", from, "--types", types, "--columns", COLUMNS);
   await expectRows(from, rows);
   await run("export", from, "--to", to, "--output", `${file}.back`, "--columns", COLUMNS);
+  // An export is private to its owner, and the server runs as another user.
+  chmodSync(`${file}.back`, 0o644);
 }
 
 /** Imports rows of JSON, in which `large` is a number, and expects all its digits. */
