@@ -4,11 +4,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { MurmurClient } from "../../src/client/client.js";
 import { type Build, clientIn } from "../release/builds.js";
 import { timeoutFromTest } from "../shared/test-limits.js";
-import { CALLS, download } from "./calls.js";
+import { type Call, callOf, download } from "./calls.js";
 import type { Condition } from "./conditions.js";
 import { OWN_NAME } from "./resolver.js";
 import { type Network, networkOf } from "./routes.js";
-import { CLIENTS, type ClientName, DOWNLOADING, scheduleOf } from "./schedule.js";
+import { CLIENTS, type ClientName, DOWNLOADING, NEW_CLIENT, scheduleOf } from "./schedule.js";
 import type { Outcome } from "./verdict.js";
 
 export type Order =
@@ -16,7 +16,7 @@ export type Order =
   | { readonly step: "warm-up" | "measure"; readonly lastingMs: number };
 
 export interface TimedCall extends Outcome {
-  /** The kind and size of the call, and whether it was alone, mixed or beside a download. */
+  /** The kind and size of the call, and whether it was alone, mixed, beside a download or by a new client. */
   readonly cell: string;
 }
 
@@ -24,6 +24,7 @@ interface Application {
   readonly condition: Condition;
   readonly network: Network;
   readonly clients: Map<ClientName, MurmurClient>;
+  newClient(): Promise<MurmurClient>;
 }
 
 interface Task {
@@ -40,16 +41,22 @@ async function prepared(build: Build, condition: Condition, ports: readonly numb
   const Client = await clientIn(build);
   const network = await networkOf(condition.route, ports);
   const timeoutMs = timeoutFromTest() ?? condition.timeoutMs;
+  const newClient = async () => new Client({ ...(await network.addresses()), timeoutMs });
   const clients = new Map<ClientName, MurmurClient>();
   // A client connects with its first call.
-  for (const name of CLIENTS) clients.set(name, new Client({ ...(await network.addresses()), timeoutMs }));
-  return { condition, network, clients };
+  for (const name of CLIENTS) clients.set(name, await newClient());
+  return { condition, network, clients, newClient };
 }
 
-function tasksOf({ condition, clients }: Application, lastingMs: number): Task[] {
+function tasksOf({ condition, clients, newClient }: Application, lastingMs: number): Task[] {
+  const asFirstCall = async (call: Call, index: number) => {
+    const db = await newClient();
+    await call(db, index).finally(() => db.close());
+  };
   const calls = scheduleOf(condition, lastingMs).map(({ client, kind, size, index, dueMs }) => {
-    const call = client === DOWNLOADING && size === "large" ? download : CALLS[kind][size];
+    const call = client === DOWNLOADING && size === "large" ? download : callOf(kind, size);
     const cell = `${size} ${kind}, ${client === kind ? "alone" : client}`;
+    if (client === NEW_CLIENT) return { cell, dueMs, run: () => asFirstCall(call, index) };
     return { cell, dueMs, run: () => call(clients.get(client) as MurmurClient, index) };
   });
   if (condition.route.kind !== "name") return calls;

@@ -1,4 +1,4 @@
-/** The kinds of calls that the bench makes, each small and large, and the data that they read. */
+/** The kinds of calls that the bench makes, and the data that they read. */
 import { randomInt, randomUUID } from "node:crypto";
 import type { MurmurClient } from "../../src/client/client.js";
 import { patiently } from "../shared/findings.js";
@@ -7,7 +7,7 @@ export const SIZES = ["small", "large"] as const;
 export type Size = (typeof SIZES)[number];
 
 /** `index` counts the calls of this kind and size. */
-type Call = (db: MurmurClient, index: number) => Promise<unknown>;
+export type Call = (db: MurmurClient, index: number) => Promise<unknown>;
 
 const ITEMS = 100;
 const ITEM = "x".repeat(10_000);
@@ -16,6 +16,7 @@ const MANY = 30;
 const LARGE_VALUE = ITEM.repeat(MANY);
 /** One in so many small updates and transactions goes to the regional bucket. */
 const REGIONAL_EVERY = 5;
+const TOWN = "Turin";
 const FILL_TIMEOUT_MS = 30_000;
 
 export const SIZES_NOTE = `A large call moves ${LARGE_VALUE.length / 1000} kB; a large range has ${ITEMS} cells of ${ITEM.length / 1000} kB, and a large update or transaction ${(FEW * ITEM.length) / 1000} kB.`;
@@ -63,6 +64,34 @@ export const CALLS = {
 export type Kind = keyof typeof CALLS;
 export const KINDS = Object.keys(CALLS) as readonly Kind[];
 
+/**
+ * These kinds are only small. Some change one key again and again, so that their calls overlap on a far network. All
+ * builds must have each of them.
+ */
+export const FURTHER_CALLS = {
+  delete: (db) => db.bucket("events").delete(randomUUID()),
+  overwrite: (db, index) => db.bucket("events").put("latest", index),
+  "expiring put": (db) => db.bucket("events").put(randomUUID(), 1, { ttl: "5s" }),
+  add: (db) => db.bucket("visits").add("home", 1, { idempotencyKey: true }),
+  addTo: (db, index) => db.bucket("tags").addTo("post", `tag${index % FEW}`),
+  removeFrom: (db, index) => db.bucket("tags").removeFrom("post", `tag${index % FEW}`),
+  editMap: (db, index) => db.bucket("profiles").editMap("ada", { set: { visits: index } }),
+  clearCells: (db) => db.bucket("threads").clearCells(randomUUID()),
+  query: findOrders,
+  create: (db) => db.bucket("accounts").create(randomUUID(), 1),
+  lock: lockAndRelease,
+  session: writeAndRead,
+  watch: watchOwnPut,
+  publish: (db) => db.publish("news", "hello"),
+} satisfies Record<string, Call>;
+
+export type FurtherKind = keyof typeof FURTHER_CALLS;
+export const FURTHER_KINDS = Object.keys(FURTHER_CALLS) as readonly FurtherKind[];
+
+export function callOf(kind: Kind | FurtherKind, size: Size): Call {
+  return kind in CALLS ? CALLS[kind as Kind][size] : FURTHER_CALLS[kind as FurtherKind];
+}
+
 /** The large range, with the default limit and a higher one in turn, because the limit decides on its connection. */
 export const download: Call = (db, index) => db.bucket("threads").range("long", { limit: ITEMS * (1 + (index % 2)) });
 
@@ -88,6 +117,34 @@ function readAndWrite(db: MurmurClient): Promise<unknown> {
   });
 }
 
+async function findOrders(db: MurmurClient): Promise<void> {
+  const byTown = db.bucket("orders").index("byTown");
+  const { items } = await byTown.find({ equal: [TOWN] });
+  if (items.length !== FEW) throw new Error(`the query has found ${items.length} of ${FEW} orders`);
+}
+
+async function lockAndRelease(db: MurmurClient): Promise<void> {
+  const lock = await db.bucket("accounts").lock(randomUUID(), { ttl: "30s", waitMs: 0 });
+  await lock.release();
+}
+
+/** The level of the write is named, because its default differs between builds. */
+async function writeAndRead(db: MurmurClient): Promise<void> {
+  const [events, key] = [db.session().bucket("events"), randomUUID()];
+  await events.put(key, 1, { w: "QUORUM" });
+  if (!(await events.get(key)).found) throw new Error("the session has not read its own write");
+}
+
+/** A watch yields the present state first, and the put follows that. It would retry an error for ever. */
+async function watchOwnPut(db: MurmurClient): Promise<void> {
+  const [news, key] = [db.bucket("news"), randomUUID()];
+  const failure = new AbortController();
+  for await (const change of news.watch(key, { signal: failure.signal, onError: (error) => failure.abort(error) })) {
+    if (change.kind === "put") return;
+    await news.put(key, 1);
+  }
+}
+
 /** Writes what the reads will find. It then makes each call once, which shows that it works and compiles its code. */
 export async function prepare(Client: typeof MurmurClient, url: string): Promise<void> {
   const db = new Client({ nodes: [url], onlyGivenNodes: true, timeoutMs: FILL_TIMEOUT_MS });
@@ -96,9 +153,9 @@ export async function prepare(Client: typeof MurmurClient, url: string): Promise
   const batches = [
     [...writesOf("settings", keysUpTo(MANY), 1), ...cellsOf("short", FEW, 1)],
     [...writesOf("documents", keysUpTo(MANY), ITEM), ...writesOf("photos", ["photo"], LARGE_VALUE)],
-    cellsOf("long", ITEMS, ITEM),
+    [...cellsOf("long", ITEMS, ITEM), ...writesOf("orders", keysUpTo(FEW), { town: TOWN })],
   ];
-  const calls = KINDS.flatMap((kind): Call[] => Object.values(CALLS[kind]));
+  const calls = [...KINDS.flatMap((kind): Call[] => Object.values(CALLS[kind])), ...Object.values<Call>(FURTHER_CALLS)];
   try {
     for (const writes of batches) await patiently(() => db.batch({ writes, partial: false, consistency: "ALL" }));
     await Promise.all(calls.map((call) => patiently(() => call(db, 0))));

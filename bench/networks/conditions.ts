@@ -7,6 +7,8 @@ import type { LookupTimes } from "./resolver.js";
 export type Route =
   /** It learns the nodes of its datacenter. */
   | { readonly kind: "datacenter"; readonly datacenter: string }
+  /** It is near to all nodes, and may send its hedges and retries to any of them. */
+  | { readonly kind: "all-nodes" }
   /** It uses the first node alone. */
   | { readonly kind: "first-node" }
   /** It has a link of its own to all nodes. `delayMs` and `megabits` hold for each direction. */
@@ -41,13 +43,29 @@ export interface Condition {
   readonly pauseMs?: number;
   /** One more client downloads large pages, and makes small calls meanwhile. */
   readonly hasDownloads?: boolean;
+  /** The further kinds of calls are made too, and each kind is also the first call of new clients. */
+  readonly hasEveryKind?: boolean;
   /** The cores that each build needs, if one is too few. */
   readonly cores?: number;
 }
 
 const LONG_TIMEOUT_MS = 10_000;
+/**
+ * One round trip takes 30 % of the timeout. So every request outlasts a wait of a quarter of its timeout, and a call has
+ * time for three round trips, but not for four.
+ */
+const TIGHT = { timeoutMs: 2000, oneWayMs: 300 } as const;
 
-const BUCKETS = { threads: { type: "row" }, accounts: { writes: "agreed" }, carts: { writes: "agreed" } } as const;
+const BUCKETS = {
+  threads: { type: "row" },
+  accounts: { writes: "agreed" },
+  carts: { writes: "agreed" },
+  visits: { type: "counter" },
+  tags: { type: "set" },
+  profiles: { type: "map" },
+  orders: { indexes: { byTown: ["town"] } },
+  news: { feed: true },
+} as const;
 
 const nodesIn = (...datacenters: string[]) =>
   datacenters.map((datacenter, index) => ({ id: `n${index + 1}`, datacenter }));
@@ -61,6 +79,7 @@ const THREE_REGIONS: Layout = {
     buckets: { ...BUCKETS, carts: { ...BUCKETS.carts, replication: { us: 1 } } },
   },
 };
+const FAR_REGIONS: Layout = { options: { ...THREE_REGIONS.options, distanceMs: TIGHT.oneWayMs } };
 
 export const CONDITIONS: readonly Condition[] = [
   {
@@ -130,5 +149,21 @@ export const CONDITIONS: readonly Condition[] = [
     timeoutMs: LONG_TIMEOUT_MS,
     perSecond: { transaction: 25 },
     cores: 2,
+  },
+  {
+    name: "tight-client",
+    text: "the client's round trip to the nodes takes 600 ms, which is 30 % of its timeout",
+    layout: ONE_DATACENTER,
+    route: { kind: "link", delayMs: TIGHT.oneWayMs },
+    timeoutMs: TIGHT.timeoutMs,
+    hasEveryKind: true,
+  },
+  {
+    name: "tight-replicas",
+    text: "three regions with round trips of 600 ms, which is 30 % of the timeout; the client is near to all nodes",
+    layout: FAR_REGIONS,
+    route: { kind: "all-nodes" },
+    timeoutMs: TIGHT.timeoutMs,
+    hasEveryKind: true,
   },
 ];

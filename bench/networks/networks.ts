@@ -19,8 +19,8 @@ export const PLANS = {
 } as const;
 /** On full cores all builds are slow or fail alike, which would hide a regression. */
 const IDLE_PERCENT_MIN = 10;
-/** These share one cluster, and have proxies, a fault with a time, and lookups. */
-const TINY_ROWS = ["narrow-link", "lost-lookup", "outage"];
+/** These share one cluster, and have proxies, a fault with a time, lookups, and every kind of call. */
+const TINY_ROWS = ["narrow-link", "lost-lookup", "outage", "tight-client"];
 
 export async function run({
   quick,

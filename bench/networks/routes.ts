@@ -32,6 +32,8 @@ export async function networkOf(route: Route, ports: readonly number[]): Promise
   switch (route.kind) {
     case "datacenter":
       return same({ nodes: ports.map((port) => urlOf(port)), datacenter: route.datacenter });
+    case "all-nodes":
+      return same({ nodes: ports.map((port) => urlOf(port)) });
     case "first-node":
       return same({ nodes: [urlOf(first)], onlyGivenNodes: true });
     case "link":

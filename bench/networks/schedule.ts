@@ -2,17 +2,19 @@
  * When each call is due. This is an open loop: no call waits for another, so all builds get the same calls at the same
  * times. Each kind has a client that makes it *alone*, mostly small and now and then large. One more makes all *mixed*.
  */
-import { KINDS, type Kind, type Size } from "./calls.js";
+import { FURTHER_KINDS, type FurtherKind, KINDS, type Kind, type Size } from "./calls.js";
 import type { Condition } from "./conditions.js";
 
 export const MIXED = "mixed";
 export const DOWNLOADING = "beside a download";
-export type ClientName = Kind | typeof MIXED | typeof DOWNLOADING;
-export const CLIENTS: readonly ClientName[] = [...KINDS, MIXED, DOWNLOADING];
+/** Each call of this name has a client of its own, which knows nothing of the cluster yet. */
+export const NEW_CLIENT = "by a new client";
+export type ClientName = Kind | FurtherKind | typeof MIXED | typeof DOWNLOADING | typeof NEW_CLIENT;
+export const CLIENTS: readonly ClientName[] = [...KINDS, ...FURTHER_KINDS, MIXED, DOWNLOADING];
 
 export interface DueCall {
   readonly client: ClientName;
-  readonly kind: Kind;
+  readonly kind: Kind | FurtherKind;
   readonly size: Size;
   readonly index: number;
   readonly dueMs: number;
@@ -29,7 +31,16 @@ const ALONE_PER_SECOND: Readonly<Record<Kind, number>> = {
   update: 0.5,
   transaction: 0.5,
 };
+/** The changes of one key are so frequent that several are in flight together. */
+const FURTHER_PER_SECOND: Readonly<Partial<Record<FurtherKind, number>>> = {
+  overwrite: 4,
+  add: 4,
+  addTo: 4,
+  editMap: 4,
+};
+const RARE_PER_SECOND = 0.5;
 const MIXED_PER_SECOND = 0.25;
+const NEW_CLIENTS_APART_MS = 5000;
 /** No two large calls share a narrow link. The mixed client takes the kinds in turn. */
 const LARGE_APART_MS = { alone: 5000, mixed: 1250 };
 const BURST = 100;
@@ -38,14 +49,9 @@ const DOWNLOADS = { apartMs: 2000, smallAfterMs: [100, 250, 400], kinds: ["get",
 
 /** The calls are in the order of their times. */
 export function scheduleOf(condition: Condition, lastingMs: number): DueCall[] {
-  const { perSecond, burstAtMs, pauseMs = 0, hasDownloads } = condition;
+  const { perSecond, burstAtMs, pauseMs = 0, hasDownloads, hasEveryKind } = condition;
   const calls = KINDS.flatMap((kind, position) => {
-    // Each kind has its own place in an interval, so that the load is even.
-    const every = (apartMs: number, shift = 0): number[] => {
-      const firstMs = (apartMs * (position + shift)) / KINDS.length;
-      const length = Math.ceil((lastingMs - firstMs) / apartMs);
-      return Array.from({ length }, (_, index) => firstMs + index * apartMs);
-    };
+    const every = (apartMs: number, shift = 0) => timesOf(apartMs, (position + shift) / KINDS.length, lastingMs);
     const callsAt = (client: ClientName, size: Size, times: readonly number[]): DueCall[] =>
       times.map((dueMs, index) => ({ client, kind, size, index, dueMs }));
 
@@ -62,7 +68,35 @@ export function scheduleOf(condition: Condition, lastingMs: number): DueCall[] {
     ];
   });
   if (hasDownloads) calls.push(...downloadsWithin(lastingMs));
+  if (hasEveryKind) calls.push(...furtherCallsWithin(lastingMs), ...firstCallsWithin(lastingMs));
   return calls.sort((one, other) => one.dueMs - other.dueMs);
+}
+
+/** Each kind has its own `place` in an interval, from 0 to 1, so that the load is even. */
+function timesOf(apartMs: number, place: number, lastingMs: number): number[] {
+  const firstMs = apartMs * place;
+  const length = Math.ceil((lastingMs - firstMs) / apartMs);
+  return Array.from({ length }, (_, index) => firstMs + index * apartMs);
+}
+
+function smallCallsAt(client: ClientName, kind: Kind | FurtherKind, times: readonly number[]): DueCall[] {
+  return times.map((dueMs, index) => ({ client, kind, size: "small", index, dueMs }));
+}
+
+function furtherCallsWithin(lastingMs: number): DueCall[] {
+  return FURTHER_KINDS.flatMap((kind, position) => {
+    const every = (perSecond: number) => timesOf(1000 / perSecond, position / FURTHER_KINDS.length, lastingMs);
+    return [
+      ...smallCallsAt(kind, kind, every(FURTHER_PER_SECOND[kind] ?? RARE_PER_SECOND)),
+      ...smallCallsAt(MIXED, kind, every(MIXED_PER_SECOND)),
+    ];
+  });
+}
+
+function firstCallsWithin(lastingMs: number): DueCall[] {
+  return [...KINDS, ...FURTHER_KINDS].flatMap((kind, position, { length }) =>
+    smallCallsAt(NEW_CLIENT, kind, timesOf(NEW_CLIENTS_APART_MS, position / length, lastingMs)),
+  );
 }
 
 function downloadsWithin(lastingMs: number): DueCall[] {

@@ -1,12 +1,12 @@
 /** How the bench `networks` judges its cells, and when its calls are due. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { KINDS, SIZES } from "../../bench/networks/calls.js";
+import { FURTHER_KINDS, KINDS, SIZES } from "../../bench/networks/calls.js";
 import { CONDITIONS } from "../../bench/networks/conditions.js";
 import { confirmedMarks, doubtAbout } from "../../bench/networks/marks.js";
 import { PLANS } from "../../bench/networks/networks.js";
 import type { Sample } from "../../bench/networks/round.js";
-import { DOWNLOADING, MIXED, scheduleOf } from "../../bench/networks/schedule.js";
+import { DOWNLOADING, MIXED, NEW_CLIENT, scheduleOf } from "../../bench/networks/schedule.js";
 import { type Outcome, type Verdict, verdictOf } from "../../bench/networks/verdict.js";
 
 /** So many calls for each time, or for a failure. */
@@ -85,6 +85,30 @@ test("under each condition, every cell has enough calls to be marked", () => {
     const schedule = scheduleOf(condition, PLANS.full.lastingMs);
     for (const cell of cells) {
       const { length } = schedule.filter(({ kind, size, client }) => `${[kind, size, client]}` === `${cell}`);
+      const verdict = verdictOf(callsOf({ 900: length }), callsOf({ 50: length }));
+      assert.equal(verdict, "over twice as long", `${condition.name}: ${cell}`);
+    }
+  }
+});
+
+test("a far client and far replicas have every kind of call, at a round trip of 30 % of the timeout", () => {
+  const conditions = CONDITIONS.filter(({ hasEveryKind }) => hasEveryKind);
+  const shares = conditions.map(({ route, layout, timeoutMs = 0 }) => ({
+    client: route.kind === "link" ? (2 * route.delayMs) / timeoutMs : 0,
+    replicas: (2 * (layout.options.distanceMs ?? 0)) / timeoutMs,
+  }));
+  assert.deepEqual(shares, [
+    { client: 0.3, replicas: 0 },
+    { client: 0, replicas: 0.3 },
+  ]);
+
+  const cells = [...KINDS, ...FURTHER_KINDS].flatMap((kind) =>
+    [kind, MIXED, NEW_CLIENT].map((client) => [kind, client]),
+  );
+  for (const condition of conditions) {
+    const small = scheduleOf(condition, PLANS.full.lastingMs).filter(({ size }) => size === "small");
+    for (const cell of cells) {
+      const { length } = small.filter(({ kind, client }) => `${[kind, client]}` === `${cell}`);
       const verdict = verdictOf(callsOf({ 900: length }), callsOf({ 50: length }));
       assert.equal(verdict, "over twice as long", `${condition.name}: ${cell}`);
     }
