@@ -27,6 +27,8 @@ export interface Question<Kind extends Request["kind"]> {
   readonly timeoutMs: number;
   /** How long to wait for late nodes. It is at most `timeoutMs`. */
   readonly patienceMs: number;
+  /** A longer patience, which applies if the first one has ended without the replies of most nodes. */
+  readonly patienceWithoutMajorityMs?: number;
   /** Whether the replies so far are enough, so that there is no need to wait for the others. */
   isEnough(replies: ReadonlyMap<NodeId, ReplyTo[Kind]>): boolean;
   /**
@@ -59,7 +61,7 @@ export function nodesWithRecords({ members, topology }: AskAllDeps["ring"]): Nod
   return [...new Set([...members.map(({ id }) => id), ...topology.leaving])];
 }
 
-/** Asks the nodes that seem alive. `done` is called exactly once, after `patienceMs` at the latest. */
+/** Asks the nodes that seem alive. `done` is called exactly once, at the end of the patience at the latest. */
 export function askAll<Kind extends Request["kind"]>(
   deps: AskAllDeps,
   question: Question<Kind>,
@@ -83,6 +85,7 @@ class AskAll<Kind extends Request["kind"]> {
   private readonly timers: Cancel[] = [];
   /** The present round, or undefined when the caller has its response. */
   private round: Round<Kind> | undefined;
+  private patienceMs: number;
 
   constructor(
     private readonly deps: AskAllDeps,
@@ -90,10 +93,11 @@ class AskAll<Kind extends Request["kind"]> {
     private readonly done: (all: AllReplies<Kind>) => void,
   ) {
     this.time = new RequestTime(deps.clock, question.timeoutMs);
+    this.patienceMs = question.patienceMs;
   }
 
   begin(): void {
-    this.timers.push(this.deps.clock.after(this.question.patienceMs, () => this.onOutOfPatience()));
+    this.timers.push(this.deps.clock.after(this.patienceMs, () => this.onOutOfPatience()));
     this.askRound();
   }
 
@@ -119,8 +123,7 @@ class AskAll<Kind extends Request["kind"]> {
     const { rpc, ring, clock } = this.deps;
     round.awaited.add(node);
     rpc.call<Kind>(node, this.question.requestFor(node), this.time.remainingMs, (reply) => {
-      const { stalled, patienceMs } = this.question;
-      if (reply !== undefined && this.time.elapsedMs < patienceMs) stalled?.delete(node);
+      if (reply !== undefined && this.time.elapsedMs < this.patienceMs) this.question.stalled?.delete(node);
       if (this.round !== round) return;
       if (ring.topologyVersion !== round.topologyVersion) return this.askRound();
       if (reply === undefined || rpc.topologyVersionOf(node) === round.topologyVersion || node === ring.self) {
@@ -146,13 +149,19 @@ class AskAll<Kind extends Request["kind"]> {
     if (!this.isWorthWaiting(round) || this.question.isEnough(round.replies)) this.finish(round);
   }
 
-  private isWorthWaiting({ nodes, replies, awaited }: Round<Kind>): boolean {
-    const hasMajority = 2 * replies.size > nodes.length;
-    return [...awaited].some((node) => !(hasMajority && this.question.stalled?.has(node)));
+  private isWorthWaiting(round: Round<Kind>): boolean {
+    return [...round.awaited].some((node) => !(hasMajority(round) && this.question.stalled?.has(node)));
   }
 
   private onOutOfPatience(): void {
     const { round } = this;
+    const furtherMs = (this.question.patienceWithoutMajorityMs ?? 0) - this.patienceMs;
+    if (furtherMs > 0 && round !== undefined && !hasMajority(round)) {
+      this.patienceMs = this.question.patienceWithoutMajorityMs as number;
+      this.timers.push(this.deps.clock.after(furtherMs, () => this.onOutOfPatience()));
+      return;
+    }
+
     for (const node of round?.awaited ?? []) this.question.stalled?.add(node);
     this.finish(round?.topologyVersion === this.deps.ring.topologyVersion ? round : this.newRound());
   }
@@ -162,6 +171,10 @@ class AskAll<Kind extends Request["kind"]> {
     for (const cancel of this.timers) cancel();
     this.done({ topology: this.deps.ring.topology, nodes, replies, missing });
   }
+}
+
+function hasMajority({ nodes, replies }: Round<Request["kind"]>): boolean {
+  return 2 * replies.size > nodes.length;
 }
 
 function isRefused(reply: { readonly kind: string } | undefined): reply is Refused {

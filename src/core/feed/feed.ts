@@ -46,6 +46,8 @@ interface FeedDeps {
 
 /** The share of the deadline for which a round waits for late nodes. The rest is for the reads. */
 const PATIENCE_SHARE = 0.25;
+/** If most nodes are late, they may merely be far away. The reads then take another round trip, and get the other half. */
+const FAR_PATIENCE_SHARE = 0.5;
 /** The share of the deadline that the reads leave, so that a page still has the keys whose reads succeeded. */
 const RESERVE_SHARE = 0.05;
 /** The pause before a node that has not begun its journal of a new feed is asked again. */
@@ -205,6 +207,7 @@ class Reader {
         },
         timeoutMs,
         patienceMs: timeoutMs * PATIENCE_SHARE,
+        patienceWithoutMajorityMs: timeoutMs * FAR_PATIENCE_SHARE,
         isEnough: () => false,
         // A first cursor should have a place in each journal.
         stalled: cursor && this.stalled,

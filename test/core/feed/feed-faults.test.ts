@@ -95,6 +95,15 @@ test("a node that is cut off from most others does not let its reader think that
   assert.deepEqual(reader.catchUp(), ["k=1"]);
 });
 
+test("a reader catches up if the round trip to most nodes takes 30 % of its timeout", () => {
+  const place = (index: number) => ({ datacenter: `dc${index + 1}`, rack: "r1" });
+  const cluster = new FeedCluster({ place, replication: { dc1: 1, dc2: 1, dc3: 1 }, distanceMs: 300 });
+  cluster.run(10_000);
+  const reader = new Follower(cluster);
+  cluster.put("k", "1", "n2");
+  assert.deepEqual(unique(reader.catchUp()), ["k=1"]);
+});
+
 test("a reader has not caught up while a node that is up is unread", () => {
   const cluster = new FeedCluster();
   const reader = new Follower(cluster);
