@@ -34,27 +34,29 @@ interface Setting {
   readonly isOneDatacenter?: boolean;
   /** Whether the calls are made before the client has learned the cluster. */
   readonly isEarly?: boolean;
+  /** The first read is sent during the vote, so only its caller can get the refusal. */
+  readonly mayBeSent?: boolean;
 }
 
 /** The message of the call's error, or `sent` if it has reached a node. */
 async function outcomeOf(call: Call, setting: Setting): Promise<string> {
-  const { ofCall = {}, ofBucket, ofClient, isOneDatacenter, isEarly } = setting;
+  const { ofCall = {}, ofBucket, ofClient, isOneDatacenter, isEarly, mayBeSent } = setting;
   const consistency = { read: "QUORUM", write: "QUORUM", ...ofBucket };
   cluster.facts = { cluster: "test", clusterId: "1", defaults: { type: "register", placement: 0, consistency } };
   cluster.datacenterOf = (id) => (isOneDatacenter || id === "n1" ? "east" : "west");
   const db = new MurmurClient({ timeoutMs: 30_000, ...ofClient, nodes: cluster.urls });
-  const before = cluster.asked.length;
   if (!isEarly) await db.ready();
+  const before = cluster.asked.length;
   const error = await call(db, ofCall).catch(String);
   await db.close();
-  return cluster.asked.length > before ? "sent" : String(error);
+  return cluster.asked.length > before && !mayBeSent ? "sent" : String(error);
 }
 
 test("every call is refused, wherever its level comes from, also as the first of its client", async () => {
   for (const [use, call] of CALLS) {
     const local = { consistency: "LOCAL_ONE" };
     for (const level of [{ ofCall: local }, { ofClient: local }, { ofBucket: { [use]: "LOCAL_ONE" } }]) {
-      for (const setting of [level, { ...level, isEarly: true }]) {
+      for (const setting of [level, { ...level, isEarly: true, mayBeSent: use === "read" }]) {
         const expected = new RegExp(`${use}s the bucket b at LOCAL_ONE, .* east, west; .*\`datacenter\``);
         assert.match(await outcomeOf(call, setting), expected, `${call} ${JSON.stringify(setting)}`);
       }

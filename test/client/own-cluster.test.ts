@@ -11,7 +11,7 @@ import { MurmurClient, type MurmurClientOptions } from "../../src/client/client.
 import { ClusterVote } from "../../src/client/cluster/cluster-vote.js";
 import { KnownNodes } from "../../src/client/cluster/nodes.js";
 import type { ClusterFacts } from "../../src/client/cluster/ring-view.js";
-import type { Endpoint } from "../../src/client/connection/endpoint.js";
+import { Endpoint } from "../../src/client/connection/endpoint.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import { type ClientWorld, REAL_WORLD } from "../../src/client/time/world.js";
 import { clusterFile, murmur, temporaryFolder } from "../cli/harness.js";
@@ -315,6 +315,24 @@ test("a short read of a new client waits for silent addresses for only a quarter
   await world.passing(1900 / 4, read);
   assert.equal((await read).found, false);
   for (const { open } of silent) open();
+});
+
+test("the first read is sent during the vote, and a quick stranger's response does not count", async (context) => {
+  await ours.db.bucket("b").put("ahead", 1);
+  const silent = [await silentAddress(context, ours), await silentAddress(context, ours)];
+  const stranger = await Gateway.start(context, twin.url);
+  const world = new SimWorld();
+  const nodes = [stranger.url, ...silent.map(({ url }) => url)];
+  const { db } = clientOf(context, { nodes, onlyGivenNodes: true, limits: { refreshTimeoutMs: LONG_MS } }, world);
+  const { mock } = context.mock.method(Endpoint.prototype, "recordOutcome");
+  const read = db.bucket("b").get("ahead");
+  // Its hedges reach all addresses in this time, which is too short to end the vote.
+  world.pass(400);
+  await eventually(() => mock.callCount() > 0);
+  assert.equal(keyRequestsAt(stranger), 1);
+
+  for (const { open } of silent) open();
+  assert.equal((await read).found, true);
 });
 
 test("with a pinned name, a short call goes by the majority after a quarter of its timeout", async (context) => {

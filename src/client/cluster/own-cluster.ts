@@ -75,7 +75,8 @@ export class OwnCluster {
   private voting: Promise<ErrorFacts | undefined> | undefined;
   /** When the first address has taken part in the latest vote. */
   private firstVoteMs: Promise<number> | undefined;
-  private hasVoted: boolean;
+  /** Whether the client has stopped waiting for its first vote, with or without a result. */
+  hasVoted: boolean;
   /** Whether most addresses have once named the client's cluster, so that a later tie does not count. */
   private isConfirmed: boolean;
   /** The error for calls while no cluster has a majority, or another one than the client's. */
@@ -107,6 +108,19 @@ export class OwnCluster {
       const { identity } = this.findingsOf(endpoint);
       return !endpoint.isTrusted && identity !== undefined && this.mayBeWiped(identity);
     });
+  }
+
+  /** Whether a response from this address counts, although its request was sent before the vote. */
+  vouchesFor(endpoint: Endpoint): boolean {
+    if (this.identity === undefined) return true;
+    const { identity: found } = this.findingsOf(endpoint);
+    return endpoint.isTrusted && found !== undefined && isSameCluster(this.identity, found);
+  }
+
+  /** As `vouchesFor`, but waits for a check under way, because a vote ends as soon as a majority has responded. */
+  async vouchesAfterCheck(endpoint: Endpoint): Promise<boolean> {
+    if (!this.vouchesFor(endpoint)) await this.findingsOf(endpoint).checking;
+    return this.vouchesFor(endpoint);
   }
 
   /** The headers with which a request names the client's cluster. */
