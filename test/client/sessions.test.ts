@@ -203,6 +203,19 @@ test("a session writes at its bucket's level, also in a client's first call", as
   }
 });
 
+test("a session's first write does not wait for the settings of its bucket if it names its level", async (context) => {
+  const onStart = context.mock.fn();
+  CALL_START.subscribe(onStart);
+  context.after(() => CALL_START.unsubscribe(onStart));
+  const db = new MurmurClient({ nodes: [node.url], timeoutMs: PATIENCE_MS });
+  context.after(() => db.close());
+
+  const write = db.session().bucket("b").put("named", 1, { w: "ONE" });
+  const startedAtOnce = onStart.mock.callCount();
+  await write;
+  assert.equal(startedAtOnce, 1);
+});
+
 test("over HTTP, too, only a session's reads default to ONE", () => {
   const levelOf = (operation: Operation, write: Level) => {
     const bucket = { ...node.config.defaults, consistency: { read: "QUORUM", write } } as const;
