@@ -157,6 +157,7 @@ export const CONDITIONS: readonly Condition[] = [
     route: { kind: "link", delayMs: TIGHT.oneWayMs },
     timeoutMs: TIGHT.timeoutMs,
     hasEveryKind: true,
+    cores: 2,
   },
   {
     name: "tight-replicas",
@@ -165,5 +166,6 @@ export const CONDITIONS: readonly Condition[] = [
     route: { kind: "all-nodes" },
     timeoutMs: TIGHT.timeoutMs,
     hasEveryKind: true,
+    cores: 2,
   },
 ];
