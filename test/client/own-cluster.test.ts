@@ -335,6 +335,23 @@ test("the first read is sent during the vote, and a quick stranger's response do
   assert.equal((await read).found, true);
 });
 
+test("with a pinned name, the majority decides, although another cluster of that name responds first", async (context) => {
+  await ours.db.bucket("b").put("pinned", 1);
+  const silent = [await silentAddress(context, ours), await silentAddress(context, ours)];
+  const nodes = [twin.url, ...silent.map(({ url }) => url)];
+  const options = { nodes, cluster: "test", onlyGivenNodes: true, limits: { refreshTimeoutMs: LONG_MS } };
+  const world = new SimWorld();
+  const { db, write } = clientOf(context, options, world);
+  const { mock } = context.mock.method(ClusterVote.prototype, "cast");
+  const calls = Promise.all([db.bucket("b").get("pinned"), write()]);
+  world.pass(400);
+  await eventually(() => mock.callCount() > 0);
+
+  for (const { open } of silent) open();
+  const [{ found }, where] = await calls;
+  assert.deepEqual([found, where], [true, "ours"]);
+});
+
 test("with a pinned name, a short call goes by the majority after a quarter of its timeout", async (context) => {
   const silent = [await silentAddress(context, twin), await silentAddress(context, twin)];
   const responding = await Promise.all([twin, ours, ours].map(({ url }) => Gateway.start(context, url)));

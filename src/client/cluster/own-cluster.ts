@@ -223,6 +223,7 @@ export class OwnCluster {
     const { winner, isConfirmed, tie } = this.votes.count();
     if (!isConfirmed && !this.hasVoted) return;
     if (this.identity === undefined && (winner ?? tie) !== undefined) this.applyFirstResult(winner);
+    if (winner !== undefined && this.identity?.id === undefined) this.adoptId(winner);
 
     if (winner !== undefined && areOtherClusters(this.identity as ClusterIdentity, winner)) {
       const detail = `${this.mismatch("the majority of the given addresses", winner)}; ${REMEDY}`;
@@ -314,7 +315,10 @@ export class OwnCluster {
       findings.nextCheckMs = this.world.nowMs() + Math.min(probeMsMax, probeMs * 2 ** findings.checks++);
 
       const isGiven = this.addresses.given.includes(endpoint);
-      if (findings.identity !== undefined && (isGiven || endpoint.isTrusted)) this.adoptId(findings.identity);
+      // The vote chooses among the clusters of a pinned name, because the quickest address may be out of date.
+      const isLeftToVote = this.needsVote && this.identity?.id === undefined;
+      const mayTellId = !isLeftToVote && (isGiven || endpoint.isTrusted);
+      if (findings.identity !== undefined && mayTellId) this.adoptId(findings.identity);
       if (isGiven) {
         this.votes.cast(endpoint.url, findings.identity, this.identity);
         this.countVotes();
