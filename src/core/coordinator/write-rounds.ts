@@ -19,7 +19,7 @@ import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import { VERSION } from "../membership/cluster-version.js";
 import type { NodeId } from "../ports.js";
 import { boundHeldByClocks } from "../previous-release.js";
-import type { Refused } from "../rpc/messages.js";
+import type { MergeResult, Refused } from "../rpc/messages.js";
 import { aboveFirstRoundUs, type CallStamp, hasDoubtfulExpiry } from "./call-stamp.js";
 import { AttemptPlace, TOO_LATE } from "./dated-attempts.js";
 import type { CoordinatorDeps } from "./deps.js";
@@ -52,6 +52,8 @@ export class WriteRounds {
   /** A time of this node's clock from after the arrival, and from before all stamps that it has made since. */
   private arrivalUs: number | undefined;
   private dated: AttemptPlace | undefined;
+  /** Set in the round of `yieldOrFail`. `isPassed` says whether all replies so far have had a stamp above that time. */
+  private yielding: { readonly heldUs: number; isPassed?: boolean } | undefined;
 
   constructor(
     private readonly deps: CoordinatorDeps,
@@ -73,6 +75,13 @@ export class WriteRounds {
     this.ageOnArrivalMs = this.dated?.ageOnArrivalMs ?? waitedMsOf(this.request);
     if (attempt !== undefined && this.dated?.isLateFirst) this.readBeforeLateAttempt(attempt.begunUs);
     else this.stampHere();
+  }
+
+  /** A replica holds the stamp of this round, or a higher one. */
+  onStored({ status, stamp }: MergeResult): void {
+    const { yielding } = this;
+    if (yielding === undefined || yielding.isPassed === false) return;
+    yielding.isPassed = status === "superseded" && stamp !== undefined && stamp.timeUs > yielding.heldUs;
   }
 
   /**
@@ -118,15 +127,31 @@ export class WriteRounds {
    */
   onEnough(): boolean {
     const { deps, host, dated, aboveUs } = this;
+    if (this.yielding !== undefined && this.yielding.isPassed !== true) {
+      host.fail("timeout", TOO_LATE);
+      return false;
+    }
     if (this.guess === undefined || aboveUs === 0) return true;
 
     if (this.request.callStamp !== undefined) host.askForSecondRound(aboveUs);
-    else if (dated?.mayReplace(aboveUs, deps.hybridClock.nowMs()) === false) host.fail("timeout", TOO_LATE);
+    else if (dated?.mayReplace(aboveUs, deps.hybridClock.nowMs()) === false) this.yieldOrFail(this.guess);
     else {
       host.endRound();
       this.sendAsOld(deps.hybridClock.stampAfter(aboveUs + (dated?.rankUs ?? 0)), false);
     }
     return false;
+  }
+
+  /**
+   * It is too late for a second round, as it always is with far replicas. But a busy key may meanwhile have a value above
+   * all that it held when the call began, and the write then counts as replaced by that. Sending it again finds that out.
+   * A retry must end above the earlier attempts of its call, of which the replies say nothing.
+   */
+  private yieldOrFail(guess: Stamp): void {
+    if (this.request.attempt?.repeatedMs !== undefined) return this.host.fail("timeout", TOO_LATE);
+    this.yielding = { heldUs: this.aboveUs };
+    this.host.endRound();
+    this.sendAsOld(guess, false);
   }
 
   /** This time needs no wall clock, and is never too long. */

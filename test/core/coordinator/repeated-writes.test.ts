@@ -73,6 +73,25 @@ test("a first attempt that comes late does not replace what its client has writt
   assert.equal(read(), "two");
 });
 
+test("with far replicas, first attempts of a busy key succeed although it is too late for a second round", () => {
+  const { cluster, read, nowUs } = clusterOf("busy");
+  cluster.network.distanceMs = (from, to) => (from === to ? 0 : 0.15 * TIMED.timeoutMs);
+  const succeeded: boolean[] = [];
+  for (let index = 0; index < 40; index++) {
+    const attempt = { begunUs: nowUs(), repeatedMs: undefined };
+    cluster
+      .member(cluster.memberFor(index))
+      .write({ ...TIMED, op: put(String(index)), context: EMPTY_CONTEXT, attempt }, ({ ok }) => {
+        succeeded[index] = ok;
+      });
+    cluster.run(70);
+  }
+  cluster.run(TIMED.timeoutMs);
+  // Nothing follows the last few, so their callers may have to send them again.
+  assert.deepEqual(succeeded.slice(0, 30), Array(30).fill(true));
+  assert.equal(read(), "39");
+});
+
 test("a write that is repeated so late that a later delete may be forgotten does not bring the key back", () => {
   const { cluster, write, read, nowUs } = clusterOf("forgotten", { writeAgeMsMax: 2000, clockSkewMsMax: 200 });
   const begunUs = nowUs();
