@@ -67,6 +67,16 @@ test("all writes of a batch are made, and each result stays in its place", async
   }
 });
 
+test("after a slow response has shown that the cluster's clock was set, a second round takes its time from that", () => {
+  const world = new SimWorld();
+  const time = { ms: 0 };
+  const clock = new ClusterClock({ nowMs: () => time.ms, wallMs: () => time.ms, random: world.random });
+  clock.onRead(0, 0);
+  time.ms = 1500;
+  clock.onRead(HOUR_MS + 1500, 0);
+  assert.equal(clock.stampAt(clock.times()).timeUs, (HOUR_MS + 1500) * 1000);
+});
+
 test("a cell that is put after a clear stays", async (context) => {
   for (const offsetMs of OFFSETS_MS) {
     const { db } = await clientOff(context, offsetMs);
