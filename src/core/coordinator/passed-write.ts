@@ -2,6 +2,8 @@
  * A Redis SET of an agreed key whose connection has ended while it waited. Its client may have sent it again, and gone on.
  * So it yields if the key's version is from after its arrival, which a majority of the acceptors must confirm by their
  * logs (core/replica/replaced-stamps.ts). In any doubt the write is made: a script that reads no replies relies on it.
+ *
+ * A SET that yields fails. Its client may only have closed its sending side, and the later change may be an edit.
  */
 
 import { each } from "../../util/each.js";
@@ -12,7 +14,7 @@ import type { CoordinatorDeps, OnWritten } from "./deps.js";
 import { locate } from "./locate.js";
 import { quorumOf, type ReplicaNode } from "./quorum.js";
 import { waitedMsOf } from "./repeated-write.js";
-import type { WriteRequest } from "./requests.js";
+import { failureBeforeSending, type WriteRequest } from "./requests.js";
 
 /**
  * An acceptor cannot tell a SET from an edit. Without this least wait, a script that closes its connection at once could
@@ -21,6 +23,8 @@ import type { WriteRequest } from "./requests.js";
 export const WAITED_MS_MIN = 100;
 /** The question may use this share of the write's time. */
 const ASKING_SHARE = 0.25;
+const PASSED =
+  "the key was changed while this SET waited, and its connection has ended; nothing was done: send it again";
 
 /** `request.context` has the version that the write would replace. */
 export function writeAgreedUnlessPassed(deps: CoordinatorDeps, request: WriteRequest, done: OnWritten): void {
@@ -45,7 +49,7 @@ export function writeAgreedUnlessPassed(deps: CoordinatorDeps, request: WriteReq
   };
   each(replicas, hasChanged, (answers) => {
     if (answers.filter(Boolean).length >= quorumOf(replicas.length))
-      return done({ ok: true, context: request.context, replicas: [] });
+      return done({ ok: false, failure: failureBeforeSending("timeout", request.level, PASSED) });
     const timeoutMs = Math.max(1, request.timeoutMs - (deps.clock.nowMs() - askedMs));
     deps.agreement.write(deps, { ...request, timeoutMs }, done);
   });

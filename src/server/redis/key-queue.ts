@@ -7,6 +7,7 @@ import { TRANSACTION_KEYS_MAX } from "../../core/agreement/transactions/transact
 import type { Limits } from "../../core/config/limits.js";
 import { KeyQueues } from "../edge/queues/key-queues.js";
 import { type Account, NO_ROOM } from "../edge/read-budget.js";
+import { keepBehind } from "./arrivals.js";
 import { type AtomicChanges, keysOf, mayWrite } from "./atomic-changes.js";
 import { ChangeGroup, type QueuedChange, WAITED_TOO_LONG } from "./change-group.js";
 import { hasScript, type Job, type KeyChanges } from "./key-changes.js";
@@ -165,6 +166,10 @@ export class KeyQueue {
         together[index]?.resolve(own);
       }
       together.splice(0, replies.length);
+      if (target.kind === "agreed" && jobs[0]?.write !== undefined) {
+        const waiting = this.queues.waitingFor(target.id).flatMap((entry) => ("job" in entry ? entry.job : []));
+        keepBehind(jobs, waiting);
+      }
     } catch (error) {
       release(claims);
       const thrown = lastingRefusal(error, (together[0] as Waiting).account) ?? error;

@@ -198,7 +198,8 @@ test("a waiting write of an agreed key yields to a later one only if its caller 
     assert.ok(cluster.write("n2", { ...TIMED, op: put("later") }).ok);
     cluster.run(300);
     const sender = { waitedMs, hasLeft: () => hasLeft };
-    assert.ok(cluster.write("n3", { ...TIMED, op: put("waiting"), context: read().context, sender }).ok);
+    const outcome = cluster.write("n3", { ...TIMED, op: put("waiting"), context: read().context, sender });
+    assert.equal(outcome.ok || outcome.failure.mayHaveApplied, expected === "waiting");
     assert.equal(read().text, expected);
   }
 });

@@ -9,7 +9,7 @@ import type { Target } from "../../../src/server/redis/keyspace.js";
 import { FailureRefusal } from "../../../src/server/redis/node-requests.js";
 import { eventually } from "../../eventually.js";
 
-const TARGET = { id: "k" } as Target;
+const TARGET = { id: "k", kind: "agreed" } as Target;
 const VALUE_BYTES_MAX = 100;
 
 /** A queue whose store only notes which jobs came together. Each job is answered with its number. */
@@ -51,6 +51,20 @@ test("commands that come while one is under way wait for it, share the next chan
   for (const release of held) release();
   assert.deepEqual(await Promise.all([first, ...others]), [[0], [1], [2]]);
   assert.deepEqual(changes, [[0], [1, 2]]);
+});
+
+test("a waiting SET can yield to a write that arrived after it, and not to one that arrived before it", async () => {
+  const { add } = queueOf();
+  const senders = [2, 1, 3].map((arrivedMs) => ({ arrivedMs, hasLeft: () => true }));
+  const [written, older, younger] = senders;
+  const beforeMs = performance.now();
+  await Promise.all([
+    add({ sender: written }),
+    add({ sender: older, write: undefined }),
+    add({ sender: younger, write: undefined }),
+  ]);
+  assert.equal(older?.arrivedMs, 1);
+  assert.ok((younger?.arrivedMs ?? 0) >= beforeMs);
 });
 
 test("commands with other levels have a change of their own", async () => {
