@@ -93,6 +93,8 @@ export class WriteRounds {
     if (guess === undefined || calls.isFinished) return onAnswered(false);
     // Another attempt has the same stamp, and may have stripped or expired bytes.
     if (compareStamps(higher, guess) === 0) return onAnswered(true);
+    // The second round goes above that stamp anyway, so the answer is not worth a round trip.
+    if (higher.timeUs <= this.aboveUs) return onAnswered(false);
 
     const onHeld = (heldUs = higher.timeUs, wasStored = false) => {
       if (heldUs >= guess.timeUs) this.aboveUs = Math.max(this.aboveUs, Math.min(heldUs, higher.timeUs));

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
+import { callStampOf } from "../../../src/core/coordinator/call-stamp.js";
 import type { WriteRequest } from "../../../src/core/coordinator/requests.js";
 import { EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
@@ -90,6 +91,21 @@ test("with far replicas, first attempts of a busy key succeed although it is too
   // Nothing follows the last few, so their callers may have to send them again.
   assert.deepEqual(succeeded.slice(0, 30), Array(30).fill(true));
   assert.equal(read(), "39");
+});
+
+test("a write above a value that its coordinator's own replica holds takes only two round trips", () => {
+  const { cluster, read, nowUs } = clusterOf("two trips");
+  assert.ok(cluster.write("n1", { ...TIMED, op: put("ahead"), context: EMPTY_CONTEXT, stampUs: nowUs() + 5e6 }).ok);
+  cluster.run(100);
+  cluster.network.distanceMs = (from, to) => (from === to ? 0 : 0.2 * TIMED.timeoutMs);
+  const callStamp = callStampOf(nowUs(), 7n, undefined, EMPTY_CONTEXT);
+  const beganMs = cluster.clock.nowMs();
+  const first = cluster.write("n2", { ...TIMED, op: put("new"), context: EMPTY_CONTEXT, callStamp });
+  assert.ok(!first.ok && first.failure.aboveUs !== undefined);
+  const second = callStampOf(nowUs(), 7n, first.failure.aboveUs, EMPTY_CONTEXT);
+  const timeoutMs = TIMED.timeoutMs - (cluster.clock.nowMs() - beganMs);
+  assert.ok(cluster.write("n2", { ...TIMED, timeoutMs, op: put("new"), context: EMPTY_CONTEXT, callStamp: second }).ok);
+  assert.equal(read(), "new");
 });
 
 test("a write that is repeated so late that a later delete may be forgotten does not bring the key back", () => {
