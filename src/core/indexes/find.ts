@@ -157,9 +157,12 @@ class FindPath {
     const { bucket, level, hedge, allowance } = this.request;
     const candidates = round.candidates.slice(0, Math.min(this.wanted, this.deps.limits.listKeysMax, this.readsMax));
     const unread = new Map<string, Uint8Array>();
+    // Only the first candidate of a record is looked at, and replicas leave a large state out of the others.
+    const seen = new Set<string>();
     for (const { storageKey, state } of candidates) {
-      if (state === undefined && !this.placesByStorageKey.has(bytesToMapKey(storageKey)))
-        unread.set(bytesToMapKey(storageKey), storageKey);
+      const name = bytesToMapKey(storageKey);
+      if (state === undefined && !seen.has(name) && !this.placesByStorageKey.has(name)) unread.set(name, storageKey);
+      seen.add(name);
     }
     const asked = { bucket, level, hedge, timeoutMs: this.time.remainingMs, readRepair: true, allowance };
     const reads = Array.from(unread.values(), (storageKey) => ({

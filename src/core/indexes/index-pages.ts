@@ -5,7 +5,6 @@
  */
 
 import { bytesToMapKey, compareBytes, setBit } from "../../util/bytes.js";
-import { isOnArray } from "../config/index-definition.js";
 import { agreed } from "../crdt/agreement/agreed.js";
 import { type Read, StorageDamage } from "../ports.js";
 import type { Replica, ReplicaDeps } from "../replica/replica.js";
@@ -21,11 +20,14 @@ import {
   PLACE_OFFSET,
   storageKeyOfPlace,
 } from "./index-entries.js";
+import { mayMatchSeveral } from "./terms.js";
 
 type Find = MessageOf<"find">;
 
 /** A range may match thousands of elements of one array, and a larger state is not sent again with each. */
 const REPEATED_BYTES_MAX = 8 * 1024;
+/** Such states may take this share of a page's bytes. */
+const LARGE_STATES_SHARE = 0.9;
 
 interface IndexPagesDeps extends Pick<ReplicaDeps, "world" | "limits" | "readiness" | "latticeOf"> {
   readonly indexEntries: Pick<IndexEntries, "indexesOf">;
@@ -63,7 +65,7 @@ export class IndexPages {
   /** Reads until the page has its hits or its bytes, or `scanRowsMax` entries are read. Throws StorageDamage. */
   private read(index: KeptIndex, request: Find, withStates: boolean): Omit<IndexPage, "status" | "ready"> {
     const { world, limits } = this.deps;
-    const stateOf = withStates ? this.statesFor(index) : undefined;
+    const stateOf = withStates ? this.statesFor(index, request) : undefined;
     let { from, to, rowsMax, order } = firstScanOf(request, limits.scanRowsMax);
     const hits: Hit[] = [];
     let last: Uint8Array | undefined;
@@ -91,17 +93,22 @@ export class IndexPages {
     return { hits, last: undefined, entriesSeen };
   }
 
-  /** Reads the states for the hits of one page. Those that it leaves out, the coordinator reads once for its page. */
-  private statesFor(index: KeptIndex): (storageKey: Uint8Array) => Uint8Array | undefined {
+  /**
+   * Reads the states for the hits of one page. The coordinator needs that of a record only with its first hit, and reads
+   * those that are left out. Large states never fill the page, or a range would get a few elements in each round.
+   */
+  private statesFor(index: KeptIndex, request: Find): (storageKey: Uint8Array) => Uint8Array | undefined {
     const read = (storageKey: Uint8Array) => this.deps.replica.readWithoutWaiting(storageKey)?.state;
-    if (!isOnArray(index)) return read;
+    if (!mayMatchSeveral(index.parsedFields, request)) return read;
     const large = new Set<string>();
+    let spareBytes = this.deps.limits.rangeBytesMax * LARGE_STATES_SHARE;
     return (storageKey) => {
       const name = bytesToMapKey(storageKey);
       const state = large.has(name) ? undefined : read(storageKey);
       if (state === undefined || state.length <= REPEATED_BYTES_MAX) return state;
       large.add(name);
-      return undefined;
+      spareBytes -= state.length;
+      return spareBytes >= 0 ? state : undefined;
     };
   }
 

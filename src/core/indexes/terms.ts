@@ -164,6 +164,14 @@ export function boundsOf(fields: readonly IndexField[], query: IndexQuery): Term
   return { from, to: compareBytes(from, to) < 0 ? to : from };
 }
 
+/** Whether several terms of one value may lie within bounds. They do not if the bounds fix all fields of the array. */
+export function mayMatchSeveral(fields: readonly IndexField[], { from, to }: TermBounds): boolean {
+  const last = fields.findLastIndex(({ inElement }) => inElement !== undefined);
+  if (last < 0) return false;
+  const length = termLength(fields.slice(0, last + 1), from);
+  return length === undefined || compareBytes(to, behind(from.subarray(0, length))) > 0;
+}
+
 export function matches(query: IndexQuery, tuple: readonly FieldValue[]): boolean {
   const { equal = [], from, to, prefix } = query;
   if (equal.some((value, at) => value !== tuple[at])) return false;

@@ -93,3 +93,23 @@ test("neither a check of the index nor a range reads a long array once for each 
   cluster.awaitRightEntries();
   assert.ok(mock.callCount() < 20, `${mock.callCount()} reads`);
 });
+
+test("a query of an array needs no second round trip for large values, however many of their elements match", () => {
+  const cluster = new IndexedCluster().build(["members[]"]);
+  for (const key of ["a", "b"]) cluster.put(key, { ...group(3), padding: "x".repeat(10_000) }, { level: "ALL" });
+  for (const query of [{ equal: [1] }, { from: 0 }]) assert.deepEqual(cluster.keys({ query }).sort(), ["a", "b"]);
+  assert.equal(cluster.meter("n1").sum("murmur_index_reads_total"), 0);
+});
+
+test("values that would fill a replica's page do not make a range take a round for each element", () => {
+  const cluster = new IndexedCluster({ nodes: 1, limits: { rangeBytesMax: 2 ** 16 } }).build(["members[]"]);
+  for (const key of ["a", "b", "c"]) cluster.put(key, { ...group(300), padding: "x".repeat(40_000) });
+  const page = cluster.page({ query: { from: 0 } });
+  assert.ok(page.ok && page.rounds < 10, JSON.stringify(page.ok && page.rounds));
+  assert.equal(page.items.length, 3);
+
+  // One element matches each value only once, so all values come with their hits.
+  const reads = cluster.meter("n1").sum("murmur_index_reads_total");
+  assert.deepEqual(groupsOf(cluster, 7).sort(), ["a", "b", "c"]);
+  assert.equal(cluster.meter("n1").sum("murmur_index_reads_total"), reads);
+});
