@@ -16,6 +16,11 @@ export function takesStamps({ clusterVersion = 11 }: { readonly clusterVersion?:
   return clusterVersion >= 12;
 }
 
+/** Whether one of its nodes has refused a timestamp. The client sends these until it learns that a member has gone back. */
+export function isRefusalOfStamp({ detail }: { readonly detail: string }): boolean {
+  return /^(unknown parameter|the body: unknown field) "actor"/.test(detail);
+}
+
 const UNKNOWN_EXPIRY =
   /^unknown parameter "(ttl|expiresAt)": a post takes|ttl: an op has none|unknown field "(expiresAt|touch)"/;
 
