@@ -122,6 +122,10 @@ export const RESPONSE_HEADERS = {
       "With the parameter `seen`: what the session has now seen of the key. It is the `seen` of its next request.",
     schema: { type: "string" },
   },
+  "Murmur-Level": {
+    description: "After a write with the parameter `seen`: the consistency level at which it was made.",
+    schema: { type: "string" },
+  },
   "Murmur-Reset": {
     description: "With the parameter `seen`: true, if no replica has what the session had seen of the key any more.",
     schema: { type: "boolean" },

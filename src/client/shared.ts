@@ -20,4 +20,6 @@ export interface ClientDeps extends KeyDeps {
   readonly watches: Watches;
   /** Locks are admitted apart, so that other calls crowd out no renewal, and a closing client can release them. */
   readonly lockAdmission: Admission;
+  /** Set for the buckets of a session that raises the write level of a bucket to a quorum. */
+  readonly writesAtQuorum?: boolean;
 }

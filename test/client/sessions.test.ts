@@ -6,7 +6,8 @@ import { z } from "zod";
 import type { KeyQuery, Operation } from "../../src/api/parameters.js";
 import { parseQuery } from "../../src/api/query.js";
 import { MurmurClient } from "../../src/client/client.js";
-import { needsQuorum, SeenKeys } from "../../src/client/sessions/seen-keys.js";
+import { SessionRequest } from "../../src/client/sessions/request.js";
+import { needsQuorum, SESSION_TTL_MS, SeenKeys } from "../../src/client/sessions/seen-keys.js";
 import { CALL_START } from "../../src/client/tracing/channels.js";
 import type { TracedCall } from "../../src/client/tracing/types.js";
 import type { Level } from "../../src/core/config/limits.js";
@@ -180,11 +181,7 @@ test("a session of writes sends its writes and lists at QUORUM, whatever the lev
 test("a session writes at its bucket's level, also in a client's first call", async (context) => {
   await node.db.createBucket("weak", { consistency: { write: "ONE" } });
   await node.db.createBucket("hinted", { consistency: { write: "ANY" } });
-  const levels: unknown[] = [];
-  const onStart = (call: unknown) =>
-    (call as TracedCall).keys().includes("level") && levels.push((call as TracedCall).level);
-  CALL_START.subscribe(onStart);
-  context.after(() => CALL_START.unsubscribe(onStart));
+  const onResponse = context.mock.method(SessionRequest.prototype, "onResponse");
   for (const [bucket, options, level] of [
     ["b", {}, "QUORUM"],
     ["b", { w: "ONE" }, "ONE"],
@@ -197,23 +194,39 @@ test("a session writes at its bucket's level, also in a client's first call", as
   ] as const) {
     const db = new MurmurClient({ nodes: [node.url], timeoutMs: PATIENCE_MS });
     const keys = db.session(null, options).bucket(bucket);
-    await (bucket === "counter" ? keys.add("level", 1) : keys.put("level", 1));
-    assert.deepEqual([bucket, ...levels.splice(0)], [bucket, level]);
+    for (const call of ["first", "second"]) {
+      await (bucket === "counter" ? keys.add("level", 1) : keys.put("level", 1));
+      const response = onResponse.mock.calls.at(-1)?.arguments[0];
+      assert.deepEqual([bucket, call, response?.headers["murmur-level"]], [bucket, call, level]);
+    }
     await db.close();
   }
 });
 
-test("a session's first write does not wait for the settings of its bucket if it names its level", async (context) => {
+test("a session's first write does not wait for the settings of its bucket", async (context) => {
   const onStart = context.mock.fn();
   CALL_START.subscribe(onStart);
   context.after(() => CALL_START.unsubscribe(onStart));
+  for (const options of [{}, { w: "ONE" }, { ...WRITES, w: "QUORUM" }] as const) {
+    const db = new MurmurClient({ nodes: [node.url], timeoutMs: PATIENCE_MS });
+    context.after(() => db.close());
+    const startedBefore = onStart.mock.callCount();
+
+    const write = db.session(null, options).bucket("b").put("first", 1);
+    const startedAtOnce = onStart.mock.callCount() - startedBefore;
+    await write;
+    assert.deepEqual([options, startedAtOnce], [options, 1]);
+  }
+});
+
+test("a session knows that a quorum has its write, also if the node has chosen the level", async (context) => {
   const db = new MurmurClient({ nodes: [node.url], timeoutMs: PATIENCE_MS });
   context.after(() => db.close());
+  const session = db.session();
+  await session.bucket("b").put("chosen", 1);
 
-  const write = db.session().bucket("b").put("named", 1, { w: "ONE" });
-  const startedAtOnce = onStart.mock.callCount();
-  await write;
-  assert.equal(startedAtOnce, 1);
+  const seenKeys = new SeenKeys(session.token(), SESSION_TTL_MS, Date.now);
+  assert.equal(seenKeys.begin({ bucket: "b", key: "chosen" }).isOnQuorum, true);
 });
 
 test("over HTTP, too, only a session's reads default to ONE", () => {

@@ -21,8 +21,8 @@ export function isOne(level: Consistency | undefined): boolean {
 const NAMED_COUNTS: Readonly<Record<string, number>> = { TWO: 2, THREE: 3 };
 
 /**
- * The level of a session's write that names none: that of its bucket, raised to a quorum if the session needs that. The
- * request names it, because the session must know which replicas have the write. Undefined leaves it to the node.
+ * The level of a session's write that names none: that of its bucket, raised to a quorum if the session needs that.
+ * Undefined leaves it to the node, whose response tells the level.
  */
 export function writeLevelOf(
   { knownNodes }: RequestDeps,

@@ -30,7 +30,9 @@ export class SessionRequest implements InSession {
   }
 
   onResponse(response: ReceivedResponse): void {
-    this.onSeen(seenIn(response), isQuorum(this.level), response.headers["murmur-reset"] !== undefined);
+    const { headers } = response;
+    const level = this.level ?? (headers["murmur-level"] as Consistency | undefined);
+    this.onSeen(seenIn(response), isQuorum(level), headers["murmur-reset"] !== undefined);
   }
 
   send(shared: RequestDeps, request: KeyRequest, bounds: CallBounds): void {
@@ -84,7 +86,9 @@ export class SessionRequest implements InSession {
     bounds: CallBounds,
     isReset = false,
   ): void {
-    if (seen === undefined && isOne(this.level)) this.level = "QUORUM";
+    // The level that a node chooses for a write may be above a quorum.
+    const isLeftToNode = this.level === undefined && request.method !== "GET";
+    if (seen === undefined && isOne(this.level) && !isLeftToNode) this.level = "QUORUM";
     const onResponse = (given: ReceivedResponse, node: string): void => {
       const response = isReset ? { ...given, headers: { ...given.headers, "murmur-reset": "true" } } : given;
       this.onResponse(response);

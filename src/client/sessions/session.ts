@@ -86,7 +86,7 @@ export class ClientSession implements WritesSession {
   ): WritesSessionBucket<Value, Input> {
     checkBucketOptions(options);
     const levels = levelsOf(options, this.shared.levels);
-    const shared = { ...this.shared, levels, session: this.beginRequest };
+    const shared = { ...this.shared, levels, session: this.beginRequest, writesAtQuorum: this.remembersOnlyWrites };
     const { schema } = options;
     const ordinary = schema === undefined ? new ClientBucket(shared, name, 0) : new SchemaBucket(shared, name, schema);
 
