@@ -55,7 +55,7 @@ export interface PipelinedClient {
 /** One request of a client. */
 export class Account {
   bytes = 0;
-  /** Those of its bytes that the request keeps until it has responded. */
+  /** Those of its bytes that the request does not give back while it waits for more. */
   finalBytes = 0;
   waitingClaims = 0;
   isClosed = false;
@@ -77,6 +77,7 @@ export class Account {
 /** The room for one thing that a request fetches, and then keeps. */
 export class Claim {
   bytes = 0;
+  private finalBytes = 0;
 
   constructor(
     readonly account: Account,
@@ -88,11 +89,14 @@ export class Claim {
   hold(bytes: number): void {
     this.account.budget.add(this.account, bytes - this.bytes);
     this.bytes = bytes;
+    this.account.finalBytes -= this.finalBytes;
+    this.finalBytes = 0;
   }
 
-  /** Sets the bytes that are kept until the request has responded. */
+  /** Sets bytes that the request does not give back while it waits for more. */
   holdFinally(bytes: number): void {
     this.hold(bytes);
+    this.finalBytes = bytes;
     this.account.finalBytes += bytes;
   }
 
@@ -119,7 +123,7 @@ export interface FetchPlan<Outcome> {
   readonly waitMs: number;
   /** How long the work may first wait for something to fetch. That time does not count. */
   readonly idleMs?: number;
-  /** The most bytes that the work may fetch, if it can respond with a part of what was asked. */
+  /** The most bytes that the work may fetch. Its further reads fail as too large. */
   readonly bytesMax?: number | undefined;
   run(allowance: Allowance, waitedMs: number, done: (outcome: Outcome) => void): void;
   /** The bytes of an outcome, or undefined if the work has failed. */
@@ -348,7 +352,7 @@ export class ReadBudget {
     const { account } = claim;
     if (usedBytes - claim.bytes < readBytesPendingMax) return true;
     if (this.isFullOfResponses || account.bytes - claim.bytes >= OLDEST_BYTES_MAX) return false;
-    if (usedBytes - account.bytes >= OVERDRAFT_FACTOR * Math.max(readBytesPendingMax, OLDEST_BYTES_MAX)) return false;
+    if (usedBytes - account.bytes >= OVERDRAFT_FACTOR * this.requestBytesMax) return false;
     const rank = rankOf(claim);
     for (const other of this.large) if (other.rank < rank && !this.isBacklogged(other)) return false;
     return true;
@@ -356,7 +360,12 @@ export class ReadBudget {
 
   /** Whether a request keeps so much that it gets no more room, even on an idle node. */
   isTooLarge({ finalBytes }: Account): boolean {
-    return finalBytes >= Math.max(this.limits.readBytesPendingMax, OLDEST_BYTES_MAX);
+    return finalBytes >= this.requestBytesMax;
+  }
+
+  /** The most that one request may keep. */
+  get requestBytesMax(): number {
+    return Math.max(this.limits.readBytesPendingMax, OLDEST_BYTES_MAX);
   }
 
   enqueue(waiter: Waiter): void {

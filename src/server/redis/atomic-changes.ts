@@ -143,9 +143,7 @@ export class AtomicChanges {
     // Before a write, single reads are enough: the transaction checks that they belong to one moment.
     const views = all.some(mayWrite)
       ? await Promise.all(
-          targets.map((target, index) =>
-            needed.has(target.id) ? requests.read(target, "QUORUM", claims[index]) : UNREAD,
-          ),
+          targets.map((target, index) => (needed.has(target.id) ? this.read(target, claims[index] as Claim) : UNREAD)),
         )
       : await requests.readTogether(targets, claims[0] as Claim);
     const keys = new Map<string, OpenKey>();
@@ -154,6 +152,13 @@ export class AtomicChanges {
       keys.set(target.id, { target, view, draft: await changes.slices.run(() => changes.draftOf(target, view)) });
     }
     return keys;
+  }
+
+  /** The value is kept while the other keys are read. If the budget cannot hold all, the rest is refused at once. */
+  private async read(target: Target, claim: Claim): Promise<View> {
+    const view = await this.requests.read(target, "QUORUM", claim);
+    claim.holdFinally(claim.bytes);
+    return view;
   }
 
   /** Stores the drafts. If they are too large together, it tries their tight form: see `KeyChanges.agreedOp`. */

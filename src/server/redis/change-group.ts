@@ -6,7 +6,7 @@ import type { Limits } from "../../core/config/limits.js";
 import { type GroupMember, WaitingGroup } from "../edge/queues/waiting-group.js";
 import { type Account, Claim } from "../edge/read-budget.js";
 import { type AtomicChange, type AtomicChanges, keysOfAll } from "./atomic-changes.js";
-import { atomicTimeoutMs, FailureRefusal } from "./node-requests.js";
+import { atomicTimeoutMs, FailureRefusal, lastingRefusal } from "./node-requests.js";
 import { Refusal, type Reply } from "./reply.js";
 import { memoryOf, release } from "./reply-room.js";
 
@@ -76,6 +76,8 @@ export class ChangeGroup extends WaitingGroup<Member> {
         new Claim(member.account).hold(memoryOf(replies[index], readBytes));
         member.resolve(replies[index]);
       }
+    } catch (thrown) {
+      throw lastingRefusal(thrown, account) ?? thrown;
     } finally {
       release(claims);
     }

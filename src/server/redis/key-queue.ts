@@ -6,15 +6,15 @@
 import { TRANSACTION_KEYS_MAX } from "../../core/agreement/transactions/transaction-api.js";
 import type { Limits } from "../../core/config/limits.js";
 import { KeyQueues } from "../edge/queues/key-queues.js";
-import { type Account, NO_ROOM } from "../edge/read-budget.js";
+import type { Account } from "../edge/read-budget.js";
 import { keepBehind } from "./arrivals.js";
 import { type AtomicChanges, keysOf, mayWrite } from "./atomic-changes.js";
 import { ChangeGroup, type QueuedChange, WAITED_TOO_LONG } from "./change-group.js";
 import { hasScript, type Job, type KeyChanges } from "./key-changes.js";
 import type { Target } from "./keyspace.js";
-import { FailureRefusal } from "./node-requests.js";
+import { FailureRefusal, lastingRefusal } from "./node-requests.js";
 import { JobRefusal, type Reply } from "./reply.js";
-import { FILLS_THE_BUDGET, memoryOf, release } from "./reply-room.js";
+import { memoryOf, release } from "./reply-room.js";
 
 interface Waiting {
   /** The key as the job has found it. A queue may last longer than the settings or the generation of its bucket. */
@@ -186,12 +186,6 @@ export class KeyQueue {
 function takeGroups(queue: Entry[]): ChangeGroup[] {
   const end = queue.findIndex((entry) => "job" in entry || !entry.isShared);
   return queue.splice(0, end < 0 ? queue.length : Math.max(1, end)) as ChangeGroup[];
-}
-
-/** The refusal of a job whose read has got no room, if its own command is the cause. */
-function lastingRefusal(thrown: unknown, account: Account): JobRefusal | undefined {
-  const hasNoRoom = thrown instanceof FailureRefusal && thrown.failure.detail === NO_ROOM.detail;
-  return hasNoRoom && account.budget.isTooLarge(account) ? FILLS_THE_BUDGET : undefined;
 }
 
 function refuseLate(together: Waiting[]): void {

@@ -6,7 +6,7 @@ import { Deadline, eventually } from "../../eventually.js";
 import { DETECTS_FAILURES_SLOWLY, PATIENCE_MS } from "../../patience.js";
 import { startCluster } from "../../patient-cluster.js";
 import { ProcessCluster } from "../../process-cluster.js";
-import { lua, RawClient, type Shown } from "./harness.js";
+import { lua, nodeFor, RawClient, type Shown } from "./harness.js";
 
 const portOf = (url: string): number => Number(new URL(url).port);
 
@@ -160,6 +160,19 @@ test("exact keys at three nodes", async (context) => {
     await last.expect(["INFO all", /# Keyspace\r\n$/], ["KEYS *", /^-NOREPLICAS/]);
     await (await RawClient.to(ports[2] as number)).expect(["FLUSHDB", /^-NOREPLICAS/]);
   });
+});
+
+test("a command on more large values than the budget of reads holds is refused with its remedy", async (context) => {
+  const { open } = await nodeFor(context, "  keys: exact\n");
+  const client = await open();
+  const keys = Array.from({ length: 150 }, (_, index) => `large${index}`);
+  const value = "v".repeat(1_000_000);
+  for (const key of keys) await client.expect([["SET", key, value], "+OK"]);
+
+  for (const name of ["EXISTS", "DEL"])
+    await client.expect([[name, ...keys], /^-UNSUPPORTED .*name fewer keys at once/]);
+  await client.expect([["EXISTS", ...keys.slice(40)], 110]);
+  await client.expect([["DEL", ...keys.slice(40)], 110], [["EXISTS", ...keys], 40]);
 });
 
 test("a cluster with merged keys refuses the line until they are exported, and then imports them", async (context) => {

@@ -9,6 +9,8 @@ import { TRANSACTION_KEYS_MAX } from "./transaction-api.js";
 
 /** The most keys of one phase that are under way. A usual transaction fits. */
 export const WINDOW_KEYS = 200;
+/** The window of reads that meet large records. A replica drops the replies that exceed `peerQueueBytesMax`. */
+const WINDOW_LARGE_RECORDS = 48;
 /** So many further keys add the time of a usual transaction. */
 const KEYS_PER_TIME = 225;
 
@@ -19,23 +21,25 @@ export function timeFactorOf(keys: number): number {
 }
 
 /**
- * Like `each`, with at most `WINDOW_KEYS` items under way. After a result that `stops`, no further item begins, and
- * `onDone` gets the results of those that have.
+ * Like `each`, with a window on the items of a large transaction that are under way. After a result that `stops`, no
+ * further item begins, and `onDone` gets the results of those that have.
  */
 export function eachInWindow<Item, Result>(
   items: readonly Item[],
   begin: (item: Item, onResult: (result: Result) => void) => void,
   stops: (result: Result) => boolean,
   onDone: (results: Result[]) => void,
+  hasLargeRecords: () => boolean = () => false,
 ): void {
-  if (items.length <= WINDOW_KEYS) return each(items, begin, onDone);
+  if (timeFactorOf(items.length) === 1) return each(items, begin, onDone);
   const trampoline = new Trampoline();
   const results: Result[] = [];
   let begun = 0;
   let ended = 0;
   let isStopped = false;
+  const windowKeys = (): number => (hasLargeRecords() ? WINDOW_LARGE_RECORDS : WINDOW_KEYS);
   const fill = (): void => {
-    while (!isStopped && begun < items.length && begun - ended < WINDOW_KEYS) {
+    while (!isStopped && begun < items.length && begun - ended < windowKeys()) {
       const index = begun++;
       begin(items[index] as Item, (result) => {
         results[index] = result;
