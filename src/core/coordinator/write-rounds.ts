@@ -15,7 +15,7 @@
 
 import { DEFAULT_HEDGE } from "../config/cluster.js";
 import { highestTimeUs } from "../crdt/causal-context.js";
-import { compareStamps, type Stamp } from "../crdt/stamp.js";
+import { CLIENT, compareStamps, type Stamp } from "../crdt/stamp.js";
 import { VERSION } from "../membership/cluster-version.js";
 import type { NodeId } from "../ports.js";
 import { boundHeldByClocks } from "../previous-release.js";
@@ -154,6 +154,14 @@ export class WriteRounds {
     this.yielding = { heldUs: this.aboveUs };
     this.host.endRound();
     this.sendAsOld(guess, false);
+  }
+
+  /**
+   * The stamp that a write returns if it has yielded. Its own is below values that it has followed, so a session would
+   * still accept those.
+   */
+  get yieldedStamp(): Stamp | undefined {
+    return this.yielding && { timeUs: this.yielding.heldUs + 1, actor: CLIENT };
   }
 
   /** This time needs no wall clock, and is never too long. */

@@ -108,6 +108,29 @@ test("a write above a value that its coordinator's own replica holds takes only 
   assert.equal(read(), "new");
 });
 
+test("a first attempt that has yielded returns a context above all that was acknowledged before its call", () => {
+  const { cluster, nowUs } = clusterOf("busy");
+  cluster.network.distanceMs = (from, to) => (from === to ? 0 : 0.15 * TIMED.timeoutMs);
+  const write = (index: number, options: object, onStamp: (timeUs: number) => void) =>
+    cluster
+      .member(cluster.memberFor(index))
+      .write({ ...TIMED, op: put(String(index)), context: EMPTY_CONTEXT, ...options }, (outcome) => {
+        if (outcome.ok) onStamp(highestTimeUs(outcome.context));
+      });
+  const aheadUs = nowUs() + 1000 * TIMED.timeoutMs;
+  write(0, { stampUs: aheadUs }, () => {});
+  cluster.run(0.4 * TIMED.timeoutMs);
+
+  let yieldedUs = 0;
+  write(1, { attempt: { begunUs: nowUs(), repeatedMs: undefined } }, (timeUs) => {
+    yieldedUs = timeUs;
+  });
+  cluster.run(0.05 * TIMED.timeoutMs);
+  write(2, { stampUs: aheadUs + 10 }, () => {});
+  cluster.run(TIMED.timeoutMs);
+  assert.equal(yieldedUs, aheadUs + 1);
+});
+
 test("a write that is repeated so late that a later delete may be forgotten does not bring the key back", () => {
   const { cluster, write, read, nowUs } = clusterOf("forgotten", { writeAgeMsMax: 2000, clockSkewMsMax: 200 });
   const begunUs = nowUs();
