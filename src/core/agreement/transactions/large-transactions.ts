@@ -5,6 +5,7 @@
 
 import { each } from "../../../util/each.js";
 import { Trampoline } from "../../../util/trampoline.js";
+import type { Allowance } from "../../coordinator/allowance.js";
 import { TRANSACTION_KEYS_MAX } from "./transaction-api.js";
 
 /** The most keys of one phase that are under way. A usual transaction fits. */
@@ -29,7 +30,7 @@ export function eachInWindow<Item, Result>(
   begin: (item: Item, onResult: (result: Result) => void) => void,
   stops: (result: Result) => boolean,
   onDone: (results: Result[]) => void,
-  hasLargeRecords: () => boolean = () => false,
+  allowance?: Pick<Allowance, "expectsLargeRecords">,
 ): void {
   if (timeFactorOf(items.length) === 1) return each(items, begin, onDone);
   const trampoline = new Trampoline();
@@ -37,7 +38,7 @@ export function eachInWindow<Item, Result>(
   let begun = 0;
   let ended = 0;
   let isStopped = false;
-  const windowKeys = (): number => (hasLargeRecords() ? WINDOW_LARGE_RECORDS : WINDOW_KEYS);
+  const windowKeys = (): number => (allowance?.expectsLargeRecords ? WINDOW_LARGE_RECORDS : WINDOW_KEYS);
   const fill = (): void => {
     while (!isStopped && begun < items.length && begun - ended < windowKeys()) {
       const index = begun++;

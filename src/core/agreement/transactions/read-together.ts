@@ -109,7 +109,7 @@ export class ReadTogether {
         else if (rounds > 1) this.readRounds(rounds - 1, views.map(versionOf), done);
         else done();
       },
-      () => this.allowance?.expectsLargeRecords === true,
+      this.allowance,
     );
   }
 
