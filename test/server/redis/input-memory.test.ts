@@ -7,8 +7,8 @@ import { encoded, nodeFor, type RawClient } from "./harness.js";
 const MIB = 1024 * 1024;
 const NO_ROOM = /TRYAGAIN .*\(bodyBytesPendingMax\); nothing was done/;
 
-async function smallNode(context: TestContext, limits = "") {
-  const { open, url } = await nodeFor(context, `limits: { bodyBytesPendingMax: ${2 * MIB}, ${limits} }`);
+async function smallNode(context: TestContext, limits = "", redis = "") {
+  const { open, url } = await nodeFor(context, `${redis}limits: { bodyBytesPendingMax: ${2 * MIB}, ${limits} }`);
   const pendingBytes = async () =>
     Number(/^murmur_body_bytes_pending (\d+)/m.exec(await (await fetch(`${url}/metrics`)).text())?.[1]);
   return { open, url, pendingBytes };
@@ -85,4 +85,15 @@ test("large input that stalls is given up, and a small transaction stays open", 
   assert.match(String(await finish()), /TRYAGAIN .*\(bodyDeadlineMs\)/);
   await large.expect(["EXEC", /TRYAGAIN .*\(bodyDeadlineMs\)/], ["MGET b c", [null, null]]);
   await small.expect(["EXEC", [1]]);
+});
+
+test("a WATCH of 100 keys stays while large input is given up", async (context) => {
+  const { open, pendingBytes } = await smallNode(context, "bodyDeadlineMs: 1000", "  keys: exact\n");
+  const [usual, large] = [await open(), await open()];
+  const watch = (count: number) => ["WATCH", ...Array.from({ length: count }, (_, index) => `k${index}`)];
+  await usual.expect([watch(100), "+OK"]);
+  await large.expect([watch(200), "+OK"]);
+  await eventually(async () => (await pendingBytes()) === 0);
+  assert.match(String((await large.pipeline(["MULTI", "INCR k0", "EXEC"])).at(-1)), /EXECABORT/);
+  assert.deepEqual((await usual.pipeline(["MULTI", "INCR k0", "EXEC"])).at(-1), [1]);
 });
