@@ -124,6 +124,15 @@ test("puts that take their usual time are seldom hedged, although most calls are
   assert.ok(scene.db.stats().hedgesSent <= 5, `${scene.db.stats().hedgesSent} hedges`);
 });
 
+test("puts that are slow at all nodes are not hedged, which would leave the gets no spare node", async (context) => {
+  const mixed: Call = (db, key) => (Number(key.slice(1)) % 20 === 0 ? hedgedPut : get)(db, key);
+  const scene = new Scene(context);
+  scene.delayOf = ({ isWrite }) => (isWrite ? LATE_MS : 0);
+  await scene.warmUp(mixed);
+  await scene.run(mixed, 1000, 5);
+  assert.ok(scene.db.stats().hedgesSent <= 5, `${scene.db.stats().hedgesSent} hedges`);
+});
+
 test("writes avoid a node that reads have found late", async (context) => {
   const scene = await new Scene(context).warmUp(get);
   scene.delayOf = LATE;
