@@ -17,7 +17,7 @@ const HOUR_MS = 3_600_000;
 const OFFSETS_MS = [-10_000, -60_000, -HOUR_MS, 2000, 60_000, HOUR_MS];
 
 /** A client that has copied a clock which was off by this time, and has been set right since. It has one token for retries. */
-async function clientOff(context: TestContext, offsetMs: number) {
+async function clientOff(context: TestContext, offsetMs: number, roundTripMs = 0) {
   const limits = { retryTokensMax: 1, unavailableRestMs: 0 };
   const world = new SimWorld();
   const db = world.client({ nodes: [node.url], timeoutMs: 30_000, limits });
@@ -26,7 +26,7 @@ async function clientOff(context: TestContext, offsetMs: number) {
     .shared;
   await db.bucket("plain").get("any");
   await eventually(() => !learner.isLearning);
-  clock.onRead(Date.now() + offsetMs, world.nowMs());
+  clock.onRead(Date.now() + offsetMs, world.nowMs() - roundTripMs);
   return { db, clock };
 }
 
@@ -64,6 +64,15 @@ test("all writes of a batch are made, and each result stays in its place", async
         ["old"],
       );
     }
+  }
+});
+
+test("the writes of a batch are made too if the client is too far away for an exact copy of the clock", async (context) => {
+  for (const offsetMs of [-HOUR_MS, HOUR_MS]) {
+    const { db } = await clientOff(context, offsetMs, 300);
+    const keys = keysOf(`far ${offsetMs}`);
+    await db.batch({ writes: keys.map((key, index) => ({ bucket: "plain", key, value: index })) });
+    assert.deepEqual(await valuesOf(keys), [0, 1, 2, 3, 4], `${offsetMs}`);
   }
 });
 

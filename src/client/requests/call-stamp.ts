@@ -45,7 +45,7 @@ export class CallStamp {
     const { clock, aboveUs } = this;
     if (!mayBeApplied) {
       this.began = clock.times();
-      this.estimateUs = clock.nowUs(this.began);
+      this.estimateUs = clock.estimateUs(this.began);
       // A second round has its place from the first, and so needs no clock.
       this.stamp = clock.hasBoundAt(this.began) || this.isSecondRound ? clock.stampAt(this.began) : undefined;
     }
