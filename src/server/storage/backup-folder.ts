@@ -10,7 +10,17 @@
  * other, and a folder can be copied elsewhere by any program.
  */
 
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  lchownSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import type { BucketConfig, ClusterConfig } from "../../core/config/cluster.js";
 import type { Mark } from "../archive/files.js";
@@ -245,6 +255,7 @@ export class NewBackup {
     } else {
       const manifest = join(folder, MANIFEST);
       writeFileSync(manifest, `${JSON.stringify(backup, undefined, 2)}\n`);
+      giveToOwnerOf(dir, folder);
       syncFile(manifest);
       syncDirectory(folder);
       renameSync(folder, join(dir, time));
@@ -252,6 +263,17 @@ export class NewBackup {
     }
     this.lock.close();
     return backup;
+  }
+}
+
+/** Each backup reads the earlier ones. So a private one that root has made by hand would end those of the nodes' user. */
+function giveToOwnerOf(dir: string, folder: string): void {
+  if (process.geteuid?.() !== 0) return;
+  const { uid, gid } = statSync(dir);
+  try {
+    for (const name of [...readdirSync(folder), "."]) lchownSync(join(folder, name), uid, gid);
+  } catch {
+    // A network volume may deny root this right, and the backup is good all the same.
   }
 }
 

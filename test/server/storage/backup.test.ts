@@ -1,6 +1,6 @@
 /** Backups on files alone: each gives back the rows of its time, whatever was damaged, interrupted or deleted since. */
 import assert from "node:assert/strict";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { chownSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
@@ -189,4 +189,19 @@ test("backups of two clusters, or two at the same time, do not share a folder", 
   first.add("n1", { rows: 0, written: 0, gone: 0, damaged: 0, bytes: 0, chain: [] });
   first.finish();
   assert.throws(() => new NewBackup(dir, "other", BEGIN_MS), /has backups of the cluster test/);
+});
+
+test("a backup that root makes by hand belongs to the owner of the directory, whose timer must read it", {
+  skip: process.getuid?.() !== 0 && "only root can give a file away",
+}, () => {
+  const stored = new Stored("by-root", { a: "1" });
+  mkdirSync(stored.dir);
+  chownSync(stored.dir, 1234, 5678);
+
+  const { time } = stored.backUp();
+  for (const name of ["", "backup.json", "n1.db"]) {
+    const { uid, gid } = statSync(join(stored.dir, time, name));
+    assert.deepEqual([uid, gid], [1234, 5678], name);
+  }
+  assert.equal(statSync(join(stored.dir, time)).mode & 0o777, 0o700);
 });
