@@ -107,6 +107,28 @@ test("a set or a map that is larger than a batch is written anew in chunks, and 
   }
 });
 
+test("one field of a map that is larger than a batch is written anew in chunks too", () => {
+  const expiresAt = new Date(Date.now() + 3_600_000).toISOString();
+  const names = Array.from({ length: 5000 }, (_, index) => `${index}`.padEnd(1000, "x"));
+  const mapWith = (add: readonly string[]) => ({ maps: { inner: { sets: { large: { add } } } } });
+  const past = [{ op: JSON.stringify(mapWith(names)), expiresAt }];
+  const damaged = op(mapWith(names));
+
+  const [first, ...chunks] = correctionsOf("map", damaged, past) as ["delete", OpBody, ...OpBody[]];
+  assert.equal(first, "delete");
+  assert.ok(chunks.every((chunk) => chunk.op.length < 2 ** 21));
+  assert.deepEqual(
+    chunks.flatMap((chunk) => JSON.parse(chunk.op).maps.inner.sets.large.add),
+    names,
+  );
+
+  const isHalf = (add: readonly string[]) =>
+    isHalfCorrected("map", [{ op: JSON.stringify(mapWith(add)), expiresAt }], damaged, past);
+  assert.ok(isHalf(names.slice(0, 2500)));
+  assert.ok(!isHalf([...names.slice(0, 2500), "new"]));
+  assert.ok(!isHalf(names.slice(1)));
+});
+
 test("a correction that has timed out is sent again only while the record is still damaged", async (context) => {
   const node = await FakeNode.start();
   context.after(() => node.stop());

@@ -13,6 +13,8 @@ const AMOUNT_MAX = BigInt(Number.MAX_SAFE_INTEGER);
 const EMPTY_SET = '{"add":[]}';
 /** A set or a map may be larger than a batch. One that is deleted first would then be lost, so it is written in chunks. */
 const CHUNK_BYTES = 1024 * 1024;
+/** The parts of a map's edit whose members are edits themselves. */
+const NESTING_PARTS = new Set(["sets", "maps"]);
 
 /** The writes in the order in which they must be made. There are none if the contents are equal. */
 export function correctionsOf(type: string, present: readonly Content[], past: readonly Content[]): Correction[] {
@@ -54,7 +56,7 @@ export function isHalfCorrected(
   if (addition === undefined || type === "counter") return false;
   if (type === "siblings") return present.length > 0 && areEqual(present, unexpired(past).slice(0, present.length));
 
-  if (lacksOnlyChunks(type, present, past, corrections)) return true;
+  if (lacksOnlyChunks(present, past, corrections)) return true;
   if (removal === "delete" || damaged.length === 0) return false;
 
   // The damaged set or map must differ from the present one by exactly the removal.
@@ -66,15 +68,34 @@ export function isHalfCorrected(
 
 /** Whether a set or a map has got some chunks of its corrections, and has nothing that its past did not have. */
 function lacksOnlyChunks(
-  type: string,
   present: readonly Content[],
   past: readonly Content[],
   corrections: readonly Correction[],
 ): boolean {
-  const isRemoval = (each: Correction) => each === "delete" || membersOf((each as OpBody).op).has("remove");
-  const additions = corrections.filter((each) => !isRemoval(each));
-  const hasProgressed = correctionsOf(type, present, past).length < additions.length;
-  return hasProgressed && correctionsOf(type, past, present).every(isRemoval);
+  const [first, second] = corrections.filter(isAddition);
+  const [there] = present as readonly OpBody[];
+  if (first === undefined || second === undefined || there === undefined) return false;
+  return hasSameExpiry(there, first) && isPartOf(first.op, there.op) && isPartOf(there.op, (past[0] as OpBody).op);
+}
+
+function isAddition(correction: Correction): correction is OpBody {
+  return correction !== "delete" && "op" in correction && !membersOf(correction.op).has("remove");
+}
+
+/** Whether `whole` adds all that `edit` adds. */
+function isPartOf(edit: string, whole: string): boolean {
+  const wholeParts = membersOf(whole);
+  return [...membersOf(edit)].every(([part, json]) => {
+    if (json.startsWith("[")) {
+      const elements = new Set<string>(JSON.parse(wholeParts.get(part) ?? "[]"));
+      return (JSON.parse(json) as string[]).every((element) => elements.has(element));
+    }
+    const fields = membersOf(wholeParts.get(part) ?? "{}");
+    return [...membersOf(json)].every(([name, value]) => {
+      const other = fields.get(name);
+      return other !== undefined && (NESTING_PARTS.has(part) ? isPartOf(value, other) : value === other);
+    });
+  });
 }
 
 function unexpired(contents: readonly Content[]): Content[] {
@@ -144,23 +165,34 @@ function mapEdits(to: string, from = "{}"): string[] {
 function chunksOf(edit: string): string[] {
   if (Buffer.byteLength(edit) <= CHUNK_BYTES) return [edit];
   return [...membersOf(edit)].flatMap(([part, json]) => {
-    const isList = json.startsWith("[");
-    const entries = isList
-      ? (JSON.parse(json) as string[]).map((element) => JSON.stringify(element))
-      : [...membersOf(json)].map(([name, value]) => `${JSON.stringify(name)}:${value}`);
-    const chunks: string[][] = [];
-    let leftBytes = 0;
-    for (const entry of entries) {
-      const bytes = Buffer.byteLength(entry) + 1;
-      if (bytes > leftBytes) {
-        chunks.push([]);
-        leftBytes = CHUNK_BYTES;
-      }
-      chunks.at(-1)?.push(entry);
-      leftBytes -= bytes;
+    if (json.startsWith("[")) {
+      const elements = (JSON.parse(json) as string[]).map((element) => JSON.stringify(element));
+      return joinedInChunks(elements).map((chunk) => `{"${part}":[${chunk}]}`);
     }
-    return chunks.map((chunk) => (isList ? `{"${part}":[${chunk.join(",")}]}` : `{"${part}":{${chunk.join(",")}}}`));
+    const whole: string[] = [];
+    // An edit names a field only once, so each chunk of a large field is an edit of its own.
+    const divided: string[] = [];
+    for (const [name, value] of membersOf(json)) {
+      const pieces = NESTING_PARTS.has(part) ? chunksOf(value) : [value];
+      for (const piece of pieces) (pieces.length > 1 ? divided : whole).push(`${JSON.stringify(name)}:${piece}`);
+    }
+    return [...joinedInChunks(whole), ...divided].map((chunk) => `{"${part}":{${chunk}}}`);
   });
+}
+
+function joinedInChunks(entries: readonly string[]): string[] {
+  const chunks: string[][] = [];
+  let leftBytes = 0;
+  for (const entry of entries) {
+    const bytes = Buffer.byteLength(entry) + 1;
+    if (bytes > leftBytes) {
+      chunks.push([]);
+      leftBytes = CHUNK_BYTES;
+    }
+    chunks.at(-1)?.push(entry);
+    leftBytes -= bytes;
+  }
+  return chunks.map((chunk) => chunk.join(","));
 }
 
 function listEdit(verb: string, names: readonly string[]): string[] {
