@@ -122,6 +122,20 @@ test("a put at ONE wins over one that has ended 10 ms before, although the copy 
   }
 });
 
+for (const offsetsMs of [
+  [0, 0, 150],
+  [90, 0, -90],
+]) {
+  test(`puts soon stop waiting for their timestamps if the nodes' clocks are ${offsetsMs.join(", ")} ms ahead`, async () => {
+    const calls = Array.from({ length: 50 }, (_, index) => call("put", { key: index % 2, afterMs: 20 }));
+    for (const trace of await tracesOf([{ isWarm: true, calls }], offsetsMs)) {
+      // A put that waits is hedged.
+      assert.doesNotMatch(trace, /a30 begins[\s\S]*request 2/);
+      assert.match(trace, endsWith("a49"));
+    }
+  });
+}
+
 test("a history depends on nothing but its seed", async () => {
   for (let seed = 1; seed <= 5; seed++) {
     const [first, second] = [await simulate(drawScript(seed)), await simulate(drawScript(seed))];
