@@ -64,6 +64,7 @@ interface LevelDeps {
   readonly knownNodes: { readonly localLevels: LocalLevels };
   readonly isForCli?: boolean;
   readonly session?: unknown;
+  readonly writesAtQuorum?: boolean;
 }
 
 /** The level that a request to this bucket names, as `levelOf` finds it. Throws as `checkLocalLevel` does. */
@@ -83,6 +84,6 @@ export function checkLocalLevel(deps: LevelDeps, bucket: string, use: Use, level
   const { localLevels } = deps.knownNodes;
   // The users of the CLI cannot set the client's options.
   if (!localLevels.isWatching || deps.isForCli) return;
-  const isChosenBySession = level === undefined && deps.session !== undefined;
-  if (!isChosenBySession) localLevels.check(bucket, use, level);
+  const doesSessionChoose = use === "read" ? deps.session !== undefined : deps.writesAtQuorum === true;
+  if (level !== undefined || !doesSessionChoose) localLevels.check(bucket, use, level);
 }
