@@ -165,3 +165,35 @@ test("a correction that has timed out is sent again only while the record is sti
     [["busy", undefined]],
   );
 });
+
+test("a map is not deleted if its counters would leave no space to write it anew", async (context) => {
+  const node = await FakeNode.start();
+  context.after(() => node.stop());
+  const [earlier, later] = [1, 2].map((hours) => new Date(Date.now() + hours * 3_600_000).toISOString());
+  const edits = new Map(
+    Object.entries({ small: 10, large: 2500 }).map(([key, length]) => {
+      const counters = Object.fromEntries(Array.from({ length }, (_, index) => [`${index}`.padEnd(1000, "x"), 1]));
+      return [key, JSON.stringify({ maps: { inner: { counters } } })];
+    }),
+  );
+  node.instead = ({ path, body }, response) => {
+    const reads: Address[] = path === "/v1/batch" ? JSON.parse(String(body)).reads : [];
+    const results = reads.map(({ key = "" }) => ({ status: 200, value: "", op: edits.get(key), expiresAt: later }));
+    return reads.length > 0 && reply(response, 200, { results });
+  };
+  const written = new Set<string>();
+  node.onBatchItem = ({ key }) => {
+    written.add(key);
+    return { status: 400, code: "bad-request" };
+  };
+
+  const status = { buckets: [], defaults: { type: "map" } } as unknown as ClusterStatus;
+  const live = new LiveBucket(new Cluster([node.url], 60_000), status, "pages", { consistency: "QUORUM" });
+  const records = [...edits].map(([key, op]) => ({
+    address: { bucket: "pages", key },
+    past: [{ op, expiresAt: earlier }],
+  }));
+  const [first] = await live.correct(records).finally(() => live.close());
+  assert.deepEqual([...written], ["small"]);
+  assert.match(first?.reason ?? "", /too many counters.*--into/);
+});

@@ -1,6 +1,7 @@
 /**
  * The writes that turn the present content of a key or cell into its past one, for each type.
  */
+import { DEFAULT_LIMITS } from "../../core/config/limits.js";
 import { jsonAt, membersOf } from "../../util/exact-json.js";
 import type { OpBody, Write } from "../export/exported.js";
 
@@ -15,6 +16,8 @@ const EMPTY_SET = '{"add":[]}';
 const CHUNK_BYTES = 1024 * 1024;
 /** The parts of a map's edit whose members are edits themselves. */
 const NESTING_PARTS = new Set(["sets", "maps"]);
+/** About the space that a counter of a map takes beside its name, when it is deleted and then written again. */
+const REWRITTEN_COUNTER_BYTES = 100;
 
 /** The writes in the order in which they must be made. There are none if the contents are equal. */
 export function correctionsOf(type: string, present: readonly Content[], past: readonly Content[]): Correction[] {
@@ -30,6 +33,24 @@ export function correctionsOf(type: string, present: readonly Content[], past: r
   if (from === undefined || hasSameExpiry(from, to)) return edits(to.op, from?.op).flatMap(chunksOf).map(dated);
   // No change shortens the life of a counter, a set or a map.
   return ["delete", ...edits(to.op).flatMap(chunksOf).map(dated)];
+}
+
+/** Whether corrections delete a map that may not fit again, because its deleted counters keep their space. */
+export function mayLoseMap(present: readonly Content[], corrections: readonly Correction[]): boolean {
+  const [removal, ...additions] = corrections as readonly ["delete" | OpBody, ...OpBody[]];
+  if (removal !== "delete" || additions.length === 0) return false;
+  const keptBytes = counterBytesIn((present[0] as OpBody).op);
+  const bytes = additions.reduce((sum, { op }) => sum + Buffer.byteLength(op), keptBytes);
+  return keptBytes > 0 && bytes > DEFAULT_LIMITS.stateBytesMax;
+}
+
+function counterBytesIn(edit: string): number {
+  const parts = membersOf(edit);
+  let bytes = 0;
+  for (const name of membersOf(parts.get("counters") ?? "{}").keys())
+    bytes += Buffer.byteLength(name) + REWRITTEN_COUNTER_BYTES;
+  for (const inner of membersOf(parts.get("maps") ?? "{}").values()) bytes += counterBytesIn(inner);
+  return bytes;
 }
 
 /** Whether a record needs no correction. */

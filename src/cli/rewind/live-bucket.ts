@@ -12,7 +12,7 @@ import { wholeBucketLevel } from "../connection/default-level.js";
 import { type Address, BucketReader } from "../export/from-cluster.js";
 import { needsIdempotencyKey } from "../import/batches.js";
 import { type Item, itemOf, Sender } from "../import/sender.js";
-import { areEqual, type Content, type Correction, correctionsOf, isHalfCorrected } from "./corrections.js";
+import { areEqual, type Content, type Correction, correctionsOf, isHalfCorrected, mayLoseMap } from "./corrections.js";
 import type { RewindOptions } from "./options.js";
 import type { PastRecord } from "./walk.js";
 
@@ -38,6 +38,8 @@ interface Uncorrected {
 const ATTEMPTS_MAX = 3;
 const STILL_DIFFERENT =
   "it differs again after its correction: stop the bucket's writers, and check this machine's clock";
+const TOO_MANY_COUNTERS =
+  "it is unchanged, because it has too many counters to be written anew with its past expiry: rewind it --into another bucket";
 
 export class LiveBucket {
   readonly settings: ClusterStatus["defaults"];
@@ -105,6 +107,7 @@ export class LiveBucket {
         if (isChangedSince) uncorrected.push({ record: each, reason: undefined, wasWritten });
         else if (attempt === attempts)
           uncorrected.push({ record: each, reason: refusals.get(address) ?? STILL_DIFFERENT });
+        else if (mayLoseMap(each.present, corrections)) uncorrected.push({ record: each, reason: TOO_MANY_COUNTERS });
         else differing.push(this.kept(each));
       }
 
