@@ -255,7 +255,7 @@ export class NewBackup {
     } else {
       const manifest = join(folder, MANIFEST);
       writeFileSync(manifest, `${JSON.stringify(backup, undefined, 2)}\n`);
-      giveToOwnerOf(dir, folder);
+      giveToOwnerOf(dir, folder, [MANIFEST, ...Object.keys(nodes).map((node) => `${node}.db`)]);
       syncFile(manifest);
       syncDirectory(folder);
       renameSync(folder, join(dir, time));
@@ -266,12 +266,15 @@ export class NewBackup {
   }
 }
 
-/** Each backup reads the earlier ones. So a private one that root has made by hand would end those of the nodes' user. */
-function giveToOwnerOf(dir: string, folder: string): void {
+/**
+ * Each backup reads the earlier ones. So a private one that root has made by hand would end those of the nodes' user.
+ * The files are named and not listed, because that user can replace `folder` by a link to any other directory.
+ */
+function giveToOwnerOf(dir: string, folder: string, names: readonly string[]): void {
   if (process.geteuid?.() !== 0) return;
   const { uid, gid } = statSync(dir);
   try {
-    for (const name of [...readdirSync(folder), "."]) lchownSync(join(folder, name), uid, gid);
+    for (const name of [...names, "."]) lchownSync(join(folder, name), uid, gid);
   } catch {
     // A network volume may deny root this right, and the backup is good all the same.
   }

@@ -205,3 +205,19 @@ test("a backup that root makes by hand belongs to the owner of the directory, wh
   }
   assert.equal(statSync(join(stored.dir, time)).mode & 0o777, 0o700);
 });
+
+test("root gives away only the files of its backup", {
+  skip: process.getuid?.() !== 0 && "only root can give a file away",
+}, () => {
+  const stored = new Stored("by-root-only", { a: "1" });
+  mkdirSync(stored.dir);
+  chownSync(stored.dir, 1234, 5678);
+  stored.backUp();
+
+  const backup = new NewBackup(stored.dir, "test", BEGIN_MS);
+  for (const name of ["n1.db", "other"]) writeFileSync(join(stored.dir, "unfinished", name), "");
+  for (const [node, part] of Object.entries(backupsIn(stored.dir)[0]?.nodes ?? {})) backup.add(node, part);
+  const { time } = backup.finish();
+  const ownerOf = (name: string) => statSync(join(stored.dir, time, name)).uid;
+  assert.deepEqual(["n1.db", "other"].map(ownerOf), [1234, 0]);
+});
