@@ -23,7 +23,7 @@ export interface Groupable {
 
 /** The operations of one write have at most so many bytes, because a replica applies them all in one turn. */
 const GROUP_BYTES_MAX = 32 * 1024;
-/** A write ends at the first deadline in its group. That may cut a change's timeout by this share. */
+/** A write has one deadline, which may differ from that of a change by this share of its timeout. */
 const DEADLINE_SHARE = 1 / 4;
 /** A change tries only so many of the latest groups of its kind, so that thousands of changes are grouped quickly. */
 const TRIED_GROUPS_MAX = 8;

@@ -24,13 +24,11 @@ import { timeLeftMs } from "../../../util/request-time.js";
 import { type Expiry, expiryOf, NEVER_MS } from "../../crdt/operation.js";
 import type { Cancel } from "../../ports.js";
 import { type CoordinatorDeps, isAgreed } from "../deps.js";
-import { hereOf, locate } from "../locate.js";
-import { planFor } from "../quorum.js";
 import type { WriteOutcome, WriteRequest } from "../requests.js";
 import { failureBeforeSending } from "../requests.js";
 import { write } from "../write.js";
 import { amountToSum, withSharedMessages } from "./batch.js";
-import { isSharable, SharedChanges } from "./shared-changes.js";
+import { isSharable, SharedChanges, timeoutInCompany } from "./shared-changes.js";
 
 type OnWritten = (outcome: WriteOutcome) => void;
 
@@ -253,18 +251,10 @@ export class CoalescedIncrements {
     const nextMs = sooner.reduce((least, { untilMs }) => Math.min(least, untilMs), Number.POSITIVE_INFINITY);
     let cancel = clock.after(Math.max(0, nextMs - nowMs), () => {
       const late = sooner.filter(({ untilMs }) => untilMs <= nextMs);
-      this.finish(late, (request) => this.timeout(request));
+      this.finish(late, (request) => timeoutInCompany(this.host.deps, request));
       cancel = this.watch(sooner, latestMs, clock.nowMs());
     });
     return () => cancel();
-  }
-
-  private timeout(request: WriteRequest): WriteOutcome {
-    const { deps } = this.host;
-    const { level, timeoutMs } = request;
-    const plan = planFor(level, locate(deps, request).replicas, hereOf(deps));
-    const detail = `this increment was written together with others, and not acknowledged in ${Math.round(timeoutMs)} ms; it may still be applied`;
-    return { ok: false, failure: { ...failureBeforeSending("timeout", level, detail, plan), mayHaveApplied: true } };
   }
 
   private finish(increments: readonly Increment[], outcomeFor: (request: WriteRequest) => WriteOutcome): void {

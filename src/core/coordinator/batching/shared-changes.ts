@@ -6,6 +6,8 @@
  * - A change that finds no other of its record under way begins at once. Later ones wait until those have ended, but only
  *   for about as long as a write of that size takes. So a small record with far replicas is hardly delayed.
  * - change-groups.ts decides which of the waiting changes share a write. Changes of different writes have no order.
+ * - A write of edits ends at their first deadline, so that the request queue refuses it in time for all. A write of
+ *   increments lasts until their last deadline, and each of them fails at its own.
  * - If a shared write is refused, its changes are written again in smaller groups, until the refused one is alone.
  * - A change of a large record does not begin after a wait if its client has left, because that client may have gone on.
  *
@@ -22,7 +24,8 @@ import { seenText } from "../../crdt/seen.js";
 import type { Cancel, Clock } from "../../ports.js";
 import { bytesOfOp } from "../../rpc/codec-fields.js";
 import type { CoordinatorDeps } from "../deps.js";
-import { storageKeyOf } from "../locate.js";
+import { hereOf, locate, storageKeyOf } from "../locate.js";
+import { planFor } from "../quorum.js";
 import { type FailureKind, failureBeforeSending, type WriteOutcome, type WriteRequest } from "../requests.js";
 import { SLICE_WEIGHT, weightOf } from "../slicing.js";
 import { setsExpiry } from "../untrusted-clock.js";
@@ -182,13 +185,20 @@ class RecordQueue {
     if (group.length > 1) host.deps.meter.count(metric, undefined, group.length - 1);
     const requester = requesterOf(group, nowMs);
     requester.onWaited(0);
-    host.write(requestOf(group, nowMs), (outcome) => this.onWritten(group, outcome), requester);
+
+    const deadlines = group.map(({ deadlineMs }) => deadlineMs);
+    const untilMs = group[0].op.kind === "add" ? Math.max(...deadlines) : Math.min(...deadlines);
+    const early = new EarlyDeadlines(host, group, untilMs);
+    const request = requestOf(group, timeLeftMs(untilMs, nowMs));
+    host.write(request, (outcome) => this.onWritten(group, outcome, early), requester);
   }
 
-  private onWritten(group: Group, outcome: WriteOutcome): void {
+  private onWritten(group: Group, outcome: WriteOutcome, early: EarlyDeadlines): void {
+    early.cancel();
     const { ended, again } = fatesOf(group, outcome);
-    for (const change of ended) finish(change, outcome);
-    if (again.length > 0) this.begin(again);
+    const isOpen = (change: Change) => change.deadlineMs > early.passedMs;
+    for (const change of ended.filter(isOpen)) finish(change, outcome);
+    if (again.length > 0) this.begin(again.filter(isOpen));
     this.onEnded(outcome);
   }
 
@@ -198,6 +208,41 @@ class RecordQueue {
     if (this.waiting.length === 0) this.onEmpty();
     else this.beginWaiting();
   }
+}
+
+/** Fails each change of a write at its own deadline, if that is before `untilMs`, when the write ends. */
+class EarlyDeadlines {
+  /** The changes whose deadlines are not after this time have failed. */
+  passedMs = Number.NEGATIVE_INFINITY;
+  cancel: Cancel = () => {};
+
+  constructor(
+    private readonly host: SharedChangesHost,
+    private readonly group: Group,
+    private readonly untilMs: number,
+  ) {
+    this.awaitNext();
+  }
+
+  private awaitNext(): void {
+    const { host, group, untilMs, passedMs } = this;
+    const nextMs = Math.min(...group.map(({ deadlineMs }) => (deadlineMs > passedMs ? deadlineMs : untilMs)));
+    if (nextMs >= untilMs) return;
+    this.cancel = host.clock.after(Math.max(0, nextMs - host.clock.nowMs()), () => {
+      this.passedMs = nextMs;
+      this.awaitNext();
+      for (const { deadlineMs, request, done } of group)
+        if (deadlineMs === nextMs) done(timeoutInCompany(host.deps, request));
+    });
+  }
+}
+
+/** The outcome of an increment whose deadline has come before the end of its shared write. */
+export function timeoutInCompany(deps: CoordinatorDeps, request: WriteRequest): WriteOutcome {
+  const { level, timeoutMs } = request;
+  const plan = planFor(level, locate(deps, request).replicas, hereOf(deps));
+  const detail = `this increment was written together with others, and not acknowledged in ${Math.round(timeoutMs)} ms; it may still be applied`;
+  return { ok: false, failure: { ...failureBeforeSending("timeout", level, detail, plan), mayHaveApplied: true } };
 }
 
 /** The name is unique, because that of a bucket has no slash. */
@@ -234,9 +279,8 @@ function kindOf({ op, level, id, seen }: WriteRequest, removesLatest: boolean, c
   return `${op.kind}/${level}/${id !== undefined}/${isApart}/${setsExpiry(op)}/${checkedAtVersion}/${session}`;
 }
 
-function requestOf(group: Group, nowMs: number): WriteRequest {
+function requestOf(group: Group, timeoutMs: number): WriteRequest {
   const [{ request }, ...others] = group;
-  const timeoutMs = timeLeftMs(Math.min(...group.map(({ deadlineMs }) => deadlineMs)), nowMs);
   if (others.length === 0) return { ...request, timeoutMs };
   const further = others.map(({ request: { op, id } }) => ({ op, id }));
   return { ...request, timeoutMs, further, isMinimal: !group.some(({ isShown }) => isShown) };

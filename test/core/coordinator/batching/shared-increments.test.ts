@@ -116,3 +116,21 @@ test("an increment does not share the outcome of one at another level", () => {
   cluster.crash("n3");
   assert.equal(failuresOf(cluster, ["n1"], [...increments(4), { ...increment("all"), level: "ALL" }]).length, 1);
 });
+
+test("with far replicas, each increment of a shared write has its own timeout", () => {
+  const cluster = started();
+  // The read and the write take 1800 ms together.
+  cluster.network.distanceMs = (from, to) => (from === to ? 0 : 450);
+  const beganMs = cluster.clock.nowMs();
+  const ends: (string | number)[] = [];
+  for (const [index, timeoutMs] of [2000, 2000, 1700, 1600, 1900].entries()) {
+    cluster.member("n1").write({ ...increment(String(index)), timeoutMs }, (outcome) => {
+      assert.equal(ends[index], undefined);
+      assert.ok(outcome.ok || outcome.failure.mayHaveApplied);
+      ends[index] = outcome.ok ? "ok" : Math.round(cluster.clock.nowMs() - beganMs);
+    });
+  }
+  cluster.run(3000);
+  assert.deepEqual(ends, ["ok", "ok", 1700, 1600, "ok"]);
+  assert.equal(updatesOf(cluster), 2);
+});
