@@ -7,7 +7,7 @@
  *     -200 ms     the call begins          200 ms, or a fifth of the timeout
  *
  * Such a caller repeats a lost attempt only when that one is late (util/late-attempts.ts), and lets only its newest
- * attempt end the call. So a node may begin a second round for an attempt that is not late.
+ * attempt end the call. So a second round may go above any stamp that an attempt has met before it was late.
  */
 
 import { lateAfterMs, repeatableAfterMs } from "../../util/late-attempts.js";
@@ -69,13 +69,16 @@ export class AttemptPlace {
     return clockUs <= ceilingUs ? undefined : Math.max(seenUs + 1, Math.min(ceilingUs, arrivedUs));
   }
 
-  /** Whether the value with this stamp was written before the call can have ended, so that a second round may replace it. */
-  mayReplace(heldUs: number, nowMs: number): boolean {
+  /**
+   * Whether the value with this stamp was written before the call can have ended, so that a second round may replace it.
+   * `metMs` is when a replica has named it. To wait for further replies after that is like a slow way to the replicas.
+   */
+  mayReplace(heldUs: number, metMs: number): boolean {
     const { begunUs, repeatedMs } = this.attempt;
     const heldMs = heldUs / US_PER_MS;
     if (heldUs <= begunUs) return true;
     // An attempt that has become late in the request queue still replaces a value whose stamp is not late.
-    if (this.isLate(this.hasWaited ? Math.min(nowMs, Math.max(this.arrivedMs, heldMs)) : nowMs)) return false;
+    if (this.isLate(this.hasWaited ? Math.min(metMs, Math.max(this.arrivedMs, heldMs)) : metMs)) return false;
     if (repeatedMs === undefined) return true;
     // Such a value is newer than the call if this retry was delayed, and older if the caller's clock is behind.
     return heldMs <= begunUs / US_PER_MS + WINDOW_MS || heldMs > this.arrivedMs - repeatedMs + WINDOW_MS;

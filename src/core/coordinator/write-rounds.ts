@@ -47,6 +47,8 @@ export class WriteRounds {
   private guess: Stamp | undefined;
   /** The time that a second round must exceed, or 0 while none is needed. */
   private aboveUs = 0;
+  /** When a replica has named a stamp of at least that time, by this node's wall clock. */
+  private metMs = 0;
   /** How long the call had certainly run when this attempt arrived. */
   private ageOnArrivalMs = 0;
   /** A time of this node's clock from after the arrival, and from before all stamps that it has made since. */
@@ -96,8 +98,13 @@ export class WriteRounds {
     // The second round goes above that stamp anyway, so the answer is not worth a round trip.
     if (higher.timeUs <= this.aboveUs) return onAnswered(false);
 
+    const metMs = deps.hybridClock.nowMs();
     const onHeld = (heldUs = higher.timeUs, wasStored = false) => {
-      if (heldUs >= guess.timeUs) this.aboveUs = Math.max(this.aboveUs, Math.min(heldUs, higher.timeUs));
+      const aboveUs = Math.min(heldUs, higher.timeUs);
+      if (heldUs >= guess.timeUs && aboveUs > this.aboveUs) {
+        this.aboveUs = aboveUs;
+        this.metMs = metMs;
+      }
       onAnswered(wasStored);
     };
     const agoMs = this.ageOnArrivalMs + this.sinceArrivalMs;
@@ -136,7 +143,7 @@ export class WriteRounds {
     if (this.guess === undefined || aboveUs === 0) return true;
 
     if (this.request.callStamp !== undefined) host.askForSecondRound(aboveUs);
-    else if (dated?.mayReplace(aboveUs, deps.hybridClock.nowMs()) === false) this.yieldOrFail(this.guess);
+    else if (dated?.mayReplace(aboveUs, this.metMs) === false) this.yieldOrFail(this.guess);
     else {
       host.endRound();
       this.sendAsOld(deps.hybridClock.stampAfter(aboveUs + (dated?.rankUs ?? 0)), false);
@@ -145,7 +152,7 @@ export class WriteRounds {
   }
 
   /**
-   * It is too late for a second round, as it always is with far replicas. But a busy key may meanwhile have a value above
+   * The stamp was met too late for a second round, as with far replicas. But a busy key may meanwhile have a value above
    * all that it held when the call began, and the write then counts as replaced by that. Sending it again finds that out.
    * A retry must end above the earlier attempts of its call, of which the replies say nothing.
    */

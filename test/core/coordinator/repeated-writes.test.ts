@@ -131,6 +131,22 @@ test("a first attempt that has yielded returns a context above all that was ackn
   assert.equal(yieldedUs, aheadUs + 1);
 });
 
+test("with far replicas, a first attempt replaces a stamp from a fast clock only if it has met that stamp in time", () => {
+  const shape = { clock: (index: number) => ({ offsetMs: index === 0 ? 3000 : 0, isNeverIdle: true }) };
+  for (const [delayMs, expected] of [
+    [0, "second"],
+    [500, "ahead"],
+  ] as const) {
+    const { cluster, write, read, nowUs } = clusterOf("ahead", {}, shape);
+    cluster.network.distanceMs = (from, to) => (from === to ? 0 : 0.125 * TIMED.timeoutMs);
+    assert.ok(write("n1", put("ahead")).ok);
+    const begunUs = nowUs();
+    cluster.run(delayMs);
+    assert.equal(write("n2", put("second"), { begunUs, repeatedMs: undefined }).ok, expected === "second");
+    assert.equal(read(), expected);
+  }
+});
+
 test("a write that is repeated so late that a later delete may be forgotten does not bring the key back", () => {
   const { cluster, write, read, nowUs } = clusterOf("forgotten", { writeAgeMsMax: 2000, clockSkewMsMax: 200 });
   const begunUs = nowUs();
