@@ -7,7 +7,7 @@ import { TRANSACTION_KEYS_MAX } from "../../core/agreement/transactions/transact
 import type { Limits } from "../../core/config/limits.js";
 import { KeyQueues } from "../edge/queues/key-queues.js";
 import type { Account } from "../edge/read-budget.js";
-import { keepBehind } from "./arrivals.js";
+import { keepBehind, latestArrivalMs } from "./arrivals.js";
 import { type AtomicChanges, keysOf, mayWrite } from "./atomic-changes.js";
 import { ChangeGroup, type QueuedChange, WAITED_TOO_LONG } from "./change-group.js";
 import { hasScript, type Job, type KeyChanges } from "./key-changes.js";
@@ -21,6 +21,8 @@ interface Waiting {
   readonly target: Target;
   readonly job: Job;
   readonly account: Account;
+  /** When the job has joined the queue, or 0 if its key is not agreed. */
+  readonly queuedMs: number;
   /** When the job is refused if it has not begun. Only scripts and MULTIs that write an agreed key have such a time. */
   readonly untilMs: number | undefined;
   readonly resolve: (replies: Reply[] | undefined) => void;
@@ -61,9 +63,10 @@ export class KeyQueue {
    */
   add(target: Target, job: Job): Promise<Reply[] | undefined> {
     const hasDeadline = target.kind === "agreed" && job.write !== undefined && (job.steps.length > 1 || hasScript(job));
-    const untilMs = hasDeadline ? performance.now() + this.limits.requestDeadlineMs : undefined;
+    const queuedMs = target.kind === "agreed" ? performance.now() : 0;
+    const untilMs = hasDeadline ? queuedMs + this.limits.requestDeadlineMs : undefined;
     return new Promise((resolve, reject) =>
-      this.queues.enqueue(target, { target, job, untilMs, account: job.claim.account, resolve, reject }),
+      this.queues.enqueue(target, { target, job, queuedMs, untilMs, account: job.claim.account, resolve, reject }),
     );
   }
 
@@ -75,7 +78,11 @@ export class KeyQueue {
     this.queues.place(group, targets);
     this.joinedKeys += joined;
     try {
-      return await group.add(change);
+      const queuedMs = performance.now();
+      const replies = await group.add(change);
+      const written = replies === undefined ? [] : change.targets.filter((_, index) => change.steps[index]?.use.writes);
+      for (const target of keysOf({ targets: written, watched: [] })) this.onWritten(target, queuedMs);
+      return replies;
     } finally {
       this.joinedKeys -= joined;
     }
@@ -103,6 +110,12 @@ export class KeyQueue {
 
   versionOf(target: Target): Promise<string> {
     return this.changes.versionOf(target);
+  }
+
+  /** Called when some commands have written an agreed key, before the next ones in its queue begin. */
+  private onWritten({ id }: Target, arrivedByMs: number): void {
+    const waiting = this.queues.waitingFor(id).flatMap((entry) => ("job" in entry ? entry.job : []));
+    keepBehind(arrivedByMs, waiting);
   }
 
   private runNext(queue: Entry[]): Promise<unknown> {
@@ -154,6 +167,8 @@ export class KeyQueue {
     refuseLate(together);
     if (together.length === 0) return true;
     const jobs = together.map(({ job }) => job);
+    const writesAgreed = target.kind === "agreed" && jobs[0]?.write !== undefined;
+    const arrivedByMs = writesAgreed ? latestArrivalMs(jobs, (together.at(-1) as Waiting).queuedMs) : undefined;
     const claims = jobs.map(({ claim }) => claim);
     const blocked = [together, this.queues.waitingFor(target.id)];
     for (const claim of claims) claim.blocked = blocked;
@@ -166,10 +181,7 @@ export class KeyQueue {
         together[index]?.resolve(own);
       }
       together.splice(0, replies.length);
-      if (target.kind === "agreed" && jobs[0]?.write !== undefined) {
-        const waiting = this.queues.waitingFor(target.id).flatMap((entry) => ("job" in entry ? entry.job : []));
-        keepBehind(jobs, waiting);
-      }
+      if (arrivedByMs !== undefined) this.onWritten(target, arrivedByMs);
     } catch (error) {
       release(claims);
       const thrown = lastingRefusal(error, (together[0] as Waiting).account) ?? error;

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Claim, NO_ROOM, ReadBudget } from "../../../src/server/edge/read-budget.js";
+import type { QueuedChange } from "../../../src/server/redis/change-group.js";
 import type { Job, KeyChanges } from "../../../src/server/redis/key-changes.js";
 import { KeyQueue } from "../../../src/server/redis/key-queue.js";
 import type { Target } from "../../../src/server/redis/keyspace.js";
@@ -31,7 +32,7 @@ function queueOf(onChange: (numbers: number[]) => Promise<void> | void = () => {
     jobs.push(job);
     return queue.add(TARGET, job);
   };
-  return { add, changes };
+  return { add, changes, queue, account: budget.open() };
 }
 
 function refusal(kind: string): FailureRefusal {
@@ -65,6 +66,36 @@ test("a waiting SET can yield to a write that arrived after it, and not to one t
   ]);
   assert.equal(older?.arrivedMs, 1);
   assert.ok((younger?.arrivedMs ?? 0) >= beforeMs);
+});
+
+test("a waiting SET does not yield to a change of several keys that was queued before it arrived", async () => {
+  for (const [isSetLater, writesKey, mayYield] of [
+    [true, true, false],
+    [false, true, true],
+    [true, false, true],
+  ] as const) {
+    let countsFromMs = 0;
+    const { add, queue, account } = queueOf(() => {
+      countsFromMs = sender.arrivedMs;
+    });
+    const targets = [TARGET, { ...TARGET, id: "other" }];
+    const steps = [writesKey, true].map((writes) => ({ use: { writes } })) as unknown as QueuedChange["steps"];
+    const change = { steps, targets, watched: [], session: 9, account, bytes: 1 };
+    const changed = queue.addToAll(change, { make: async () => [["OK"]] });
+    const arrivedMs = isSetLater ? performance.now() : 1;
+    const sender = { arrivedMs, hasLeft: () => true };
+    await Promise.all([changed, add({ sender })]);
+    assert.equal(countsFromMs === arrivedMs, mayYield);
+  }
+});
+
+test("a waiting SET does not yield to an earlier command that has followed another of its pipeline", async () => {
+  const { add } = queueOf();
+  const written = add({ sender: { arrivedMs: undefined, hasLeft: () => false } });
+  const arrivedMs = performance.now();
+  const sender = { arrivedMs, hasLeft: () => true };
+  await Promise.all([written, add({ sender, write: undefined })]);
+  assert.ok(sender.arrivedMs > arrivedMs);
 });
 
 test("commands with other levels have a change of their own", async () => {
