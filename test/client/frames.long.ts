@@ -42,5 +42,5 @@ test("the client's tests pass over frames", async () => {
     output += text;
   });
   const [code] = await once(tests, "close");
-  assert.equal(code, 0, output.match(/^(not ok|✖)[\s\S]*?(?=^(ok|✔) )/gm)?.join("\n") ?? output.slice(-5000));
+  assert.equal(code, 0, output.match(/^ *(not ok|✖)[\s\S]*?(?=^ *(ok|✔) )/gm)?.join("\n") ?? output.slice(-5000));
 });

@@ -196,8 +196,11 @@ test("a session writes at its bucket's level, also in a client's first call", as
     const keys = db.session(null, options).bucket(bucket);
     for (const call of ["first", "second"]) {
       await (bucket === "counter" ? keys.add("level", 1) : keys.put("level", 1));
-      const response = onResponse.mock.calls.at(-1)?.arguments[0];
-      assert.deepEqual([bucket, call, response?.headers["murmur-level"]], [bucket, call, level]);
+      const last = onResponse.mock.calls.at(-1) ?? assert.fail("the write has a response");
+      // A response on the direct path tells no level. A client takes that path only when it knows the bucket.
+      const used = last.arguments[0].headers["murmur-level"] ?? (last.this as { level?: string }).level;
+      assert.deepEqual([bucket, call, used], [bucket, call, level]);
+      await db.ready();
     }
     await db.close();
   }
