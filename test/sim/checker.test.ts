@@ -4,7 +4,7 @@ import { test } from "node:test";
 import type { Level } from "../../src/core/config/limits.js";
 import { contextUpTo, EMPTY_CONTEXT } from "../../src/core/crdt/causal-context.js";
 import { Ownership } from "../../src/sim/checkers/ownership.js";
-import { Checker } from "../../src/sim/checkers/registers.js";
+import { Checker, type OperationStart } from "../../src/sim/checkers/registers.js";
 import { utf8 } from "../../src/util/bytes.js";
 
 const OWNERS = new Map([
@@ -55,6 +55,26 @@ for (const [wrote, reads, mustSee] of TABLE) {
     assert.equal(isWrong(wrote, reads), mustSee);
   });
 }
+
+test("a retry in another datacenter must be above what that one had before the call, and above nothing else", () => {
+  const violationsOf = (retriedUs: number) => {
+    const checker = new Checker(new Ownership({ dc1: 3, dc2: 3 }, undefined, () => OWNERS));
+    const begin = (value: string, datacenter: string) => {
+      checker.onAttempt(KEY, value, undefined);
+      return checker.begin(KEY, `put ${value}`, "LOCAL_QUORUM", datacenter);
+    };
+    const end = (opStart: OperationStart, value: string, timeUs: number) =>
+      checker.onWritten(opStart, value, contextUpTo({ timeUs, actor: 1n }), EMPTY_CONTEXT);
+
+    end(begin("before, in dc2", "dc2"), "before, in dc2", 10);
+    end(begin("before, in dc1", "dc1"), "before, in dc1", 30);
+    const first = begin("retried", "dc1");
+    end(begin("meanwhile", "dc2"), "meanwhile", 40);
+    end(checker.repeated(begin("retried", "dc2"), first), "retried", retriedUs);
+    return checker.violations.length;
+  };
+  assert.deepEqual([violationsOf(5), violationsOf(20)], [1, 0]);
+});
 
 test("a value that has expired by one clock does not come back in a later read by the same clock", () => {
   const checker = new Checker(new Ownership(3));

@@ -69,7 +69,7 @@ export class ClearChecker {
   }
 
   /** Checks the stamp of a put that a node has acknowledged. */
-  onPut({ key, name, atMs, first }: OperationStart, node: NodeId, { begunUs }: Attempt, stamp: Stamp): void {
+  onPut({ key, name, atMs, isRetry }: OperationStart, node: NodeId, { begunUs }: Attempt, stamp: Stamp): void {
     const { cluster, checker } = this;
     const earlier = this.acknowledged.filter(({ cells, endedMs }) => endedMs < atMs && cells.includes(key));
     if (earlier.length === 0) return;
@@ -81,7 +81,7 @@ export class ClearChecker {
         ? clockUs <= clear.stamp.timeUs && this.mayBeBehind(node, clear, stamp)
         : Math.min(begunUs, clockUs) <= clear.stamp.timeUs;
     const binding = earlier.filter((clear) => !isExcused(clear));
-    checker.checks.count(first === undefined ? "putAfterClear" : "retryAfterClear", binding.length < earlier.length);
+    checker.checks.count(isRetry ? "retryAfterClear" : "putAfterClear", binding.length < earlier.length);
     if (binding.some((clear) => compareStamps(stamp, clear.stamp) <= 0))
       checker.violations.push(`${name}: acknowledged below a clear that had ended before it began`);
   }

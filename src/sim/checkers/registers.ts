@@ -46,10 +46,10 @@ export interface OperationStart {
   readonly name: string;
   /** How many replicas respond at the operation's level, per datacenter. */
   readonly parts: readonly ReplicaCount[];
-  /** The stamps that these replicas have in common with earlier operations, unless a fault excuses them. */
-  readonly promised: readonly Held[];
-  /** The start of the first try, if this is a later one. */
-  readonly first?: OperationStart;
+  /** The stamps that earlier operations have left, in all datacenters. */
+  readonly held: readonly Held[];
+  /** Whether this is a later try of a write. */
+  readonly isRetry?: true;
   /** The number of operations that had begun. */
   readonly tick: number;
   /** The true time when the operation began. */
@@ -146,16 +146,17 @@ export class Checker {
   /** Begins an operation that a node of `datacenter` coordinates. */
   begin(key: number, name: string, level: Level, datacenter?: string): OperationStart {
     const parts = this.ownership.partsOf(key, level, datacenter);
-    const promised = this.historyOf(key).held.filter((held) => this.ownership.overlap(key, [held], parts));
-    return { key, name, parts, promised, tick: ++this.tick, atMs: this.time.nowMs() };
+    return { key, name, parts, held: this.historyOf(key).held, tick: ++this.tick, atMs: this.time.nowMs() };
   }
 
   /**
-   * The start of a repeated write. Its stamp must be above all stamps that were stored when the client began the call,
-   * not when it repeated it: the nodes of the two tries may be in two datacenters, which know of different writes.
+   * The start of a repeated write. Its stamp must be above the stamps that its own replicas had when the client began the
+   * call. The first try may have been in another datacenter, which knows of other writes.
    */
   repeated(opStart: OperationStart, first: OperationStart): OperationStart {
-    return opStart === first ? opStart : { ...opStart, first, tick: first.tick, atMs: first.atMs };
+    return opStart === first
+      ? opStart
+      : { ...opStart, isRetry: true, held: first.held, tick: first.tick, atMs: first.atMs };
   }
 
   /** A value is about to be written; from now on reads may return it. */
@@ -227,7 +228,7 @@ export class Checker {
         timeoutMs: opStart.timeoutMs,
       };
       completed.set(value, response);
-      if (opStart.first !== undefined) retried.add(response);
+      if (opStart.isRetry) retried.add(response);
     }
     written.push({ stamp, tick: opStart.tick });
     this.onHeld(opStart, stamp);
@@ -321,7 +322,7 @@ export class Checker {
     return this.floorOf({
       key,
       parts: this.ownership.partsOf(key, "ALL", undefined),
-      promised: this.historyOf(key).held,
+      held: this.historyOf(key).held,
     });
   }
 
@@ -342,25 +343,25 @@ export class Checker {
   }
 
   /** The highest stamp that an operation must see. A disk may be lost while it runs, so only its response can tell. */
-  private floorOf({
-    key,
-    parts,
-    promised,
-    first,
-  }: Pick<OperationStart, "key" | "parts" | "promised" | "first">): Stamp | undefined {
+  private floorOf(opStart: Pick<OperationStart, "key" | "parts" | "held">): Stamp | undefined {
+    const { key, parts } = opStart;
     let floor: Stamp | undefined;
-    for (const held of promised) if (this.ownership.mustMeet(key, [held], parts)) floor = later(floor, held.stamp);
-    const firstFloor = first === undefined ? floor : this.floorOf(first);
-    return isBelow(firstFloor, floor) ? firstFloor : floor;
+    for (const held of this.promisedTo(opStart))
+      if (this.ownership.mustMeet(key, [held], parts)) floor = later(floor, held.stamp);
+    return floor;
+  }
+
+  /** The stamps that an operation's replicas have in common with earlier operations, unless a fault excuses them. */
+  private promisedTo({ key, parts, held }: Pick<OperationStart, "key" | "parts" | "held">): Held[] {
+    return held.filter((each) => this.ownership.overlap(key, [each], parts));
   }
 
   /** Like `floorOf`, and counts the check of the highest stamp that was promised. */
   private countedFloorOf(opStart: OperationStart, isExcused = false): Stamp | undefined {
     const floor = this.floorOf(opStart);
-    const { key, promised } = opStart.first ?? opStart;
-    const [top] = promised.toSorted((a, b) => compareStamps(b.stamp, a.stamp) || b.count - a.count);
+    const [top] = this.promisedTo(opStart).sort((a, b) => compareStamps(b.stamp, a.stamp) || b.count - a.count);
     if (top === undefined) return floor;
-    const check = top.count === 0 ? "hinted" : this.ownership.isMajority(key, top) ? "majority" : "minority";
+    const check = top.count === 0 ? "hinted" : this.ownership.isMajority(opStart.key, top) ? "majority" : "minority";
     this.checks.count(check, isExcused || isBelow(floor, top.stamp));
     return floor;
   }
