@@ -22,6 +22,7 @@ export interface QueuedChange extends AtomicChange {
 }
 
 interface Member extends QueuedChange, GroupMember {
+  readonly queuedMs: number;
   readonly resolve: (replies: Reply[] | undefined) => void;
 }
 
@@ -30,6 +31,8 @@ interface GroupDeps {
   readonly limits: Pick<Limits, "requestDeadlineMs">;
   /** The commands that wait for a key. */
   readonly queueOf: (id: string) => readonly { readonly account: Account }[];
+  /** Called once for each key that a transaction has written, with the time when the first of its writers was queued. */
+  readonly onWritten: (id: string, queuedMs: number) => void;
 }
 
 export class ChangeGroup extends WaitingGroup<Member> {
@@ -48,10 +51,11 @@ export class ChangeGroup extends WaitingGroup<Member> {
   add(change: QueuedChange): Promise<Reply[] | undefined> {
     // Reads may rightly wait for longer, until their client has taken its earlier replies.
     const waitMs = this.isShared ? Number.POSITIVE_INFINITY : atomicTimeoutMs(this.deps.limits, this.ids.size);
-    const untilMs = performance.now() + waitMs;
+    const queuedMs = performance.now();
+    const untilMs = queuedMs + waitMs;
     this.sessions.add(change.session);
     this.bytes += change.bytes;
-    return new Promise((resolve, reject) => this.members.push({ ...change, untilMs, resolve, reject }));
+    return new Promise((resolve, reject) => this.members.push({ ...change, queuedMs, untilMs, resolve, reject }));
   }
 
   protected hasChangedNothing(thrown: unknown): boolean {
@@ -71,6 +75,7 @@ export class ChangeGroup extends WaitingGroup<Member> {
     const claims = keysOfAll(changes).map(({ id }) => new Claim(account, this.isShared ? [deps.queueOf(id)] : blocked));
     try {
       const replies = await deps.maker.make(changes, claims);
+      this.noteWrites(changes.filter((_, index) => replies[index] !== undefined));
       const readBytes = Math.ceil(release(claims) / replies.length);
       for (const [index, member] of members.splice(0, replies.length).entries()) {
         new Claim(member.account).hold(memoryOf(replies[index], readBytes));
@@ -80,6 +85,17 @@ export class ChangeGroup extends WaitingGroup<Member> {
       throw lastingRefusal(thrown, account) ?? thrown;
     } finally {
       release(claims);
+    }
+  }
+
+  private noteWrites(made: readonly Member[]): void {
+    const noted = new Set<string>();
+    for (const { steps, targets, queuedMs } of made) {
+      for (const [index, { id }] of targets.entries()) {
+        if (noted.has(id) || !steps[index]?.use.writes) continue;
+        noted.add(id);
+        this.deps.onWritten(id, queuedMs);
+      }
     }
   }
 }

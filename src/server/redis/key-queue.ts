@@ -78,11 +78,7 @@ export class KeyQueue {
     this.queues.place(group, targets);
     this.joinedKeys += joined;
     try {
-      const queuedMs = performance.now();
-      const replies = await group.add(change);
-      const written = replies === undefined ? [] : change.targets.filter((_, index) => change.steps[index]?.use.writes);
-      for (const target of keysOf({ targets: written, watched: [] })) this.onWritten(target, queuedMs);
-      return replies;
+      return await group.add(change);
     } finally {
       this.joinedKeys -= joined;
     }
@@ -104,7 +100,12 @@ export class KeyQueue {
   }
 
   private newGroup(change: QueuedChange, maker: Pick<AtomicChanges, "make">): ChangeGroup {
-    const deps = { maker, limits: this.limits, queueOf: (id: string) => this.queues.waitingFor(id) };
+    const deps = {
+      maker,
+      limits: this.limits,
+      queueOf: (id: string) => this.queues.waitingFor(id),
+      onWritten: (id: string, arrivedByMs: number) => this.onWritten(id, arrivedByMs),
+    };
     return new ChangeGroup(deps, this.groups++, change.account, !mayWrite(change));
   }
 
@@ -113,7 +114,7 @@ export class KeyQueue {
   }
 
   /** Called when some commands have written an agreed key, before the next ones in its queue begin. */
-  private onWritten({ id }: Target, arrivedByMs: number): void {
+  private onWritten(id: string, arrivedByMs: number): void {
     const waiting = this.queues.waitingFor(id).flatMap((entry) => ("job" in entry ? entry.job : []));
     keepBehind(arrivedByMs, waiting);
   }
@@ -181,7 +182,7 @@ export class KeyQueue {
         together[index]?.resolve(own);
       }
       together.splice(0, replies.length);
-      if (arrivedByMs !== undefined) this.onWritten(target, arrivedByMs);
+      if (arrivedByMs !== undefined) this.onWritten(target.id, arrivedByMs);
     } catch (error) {
       release(claims);
       const thrown = lastingRefusal(error, (together[0] as Waiting).account) ?? error;

@@ -89,6 +89,25 @@ test("a waiting SET does not yield to a change of several keys that was queued b
   }
 });
 
+test("changes of several keys that share a transaction go through the waiting commands only once", async () => {
+  const { add, queue, account } = queueOf();
+  const targets = [TARGET, { ...TARGET, id: "other" }];
+  const steps = targets.map(() => ({ use: { writes: true } })) as unknown as QueuedChange["steps"];
+  const change = { steps, targets, watched: [], session: 9, account, bytes: 0 };
+  const maker = { make: async (changes: readonly unknown[]) => changes.map(() => ["OK"]) };
+  const changed = Array.from({ length: 100 }, () => queue.addToAll(change, maker));
+  let looks = 0;
+  const sender = {
+    get arrivedMs() {
+      looks++;
+      return 1;
+    },
+    hasLeft: () => true,
+  };
+  await Promise.all([...changed, add({ sender })]);
+  assert.ok(looks < 10, `${looks} looks`);
+});
+
 test("a waiting SET does not yield to an earlier command that has followed another of its pipeline", async () => {
   const { add } = queueOf();
   const written = add({ sender: { arrivedMs: undefined, hasLeft: () => false } });
