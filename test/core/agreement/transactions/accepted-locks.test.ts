@@ -44,6 +44,23 @@ test("the record of a commit gets into rows, and its lock does not, but upkeep s
   assert.deepEqual(valuesAtOne(cluster), ["1", "1"]);
 });
 
+test("upkeep resolves the locks of keys that were written while all clocks were an hour ahead", () => {
+  const cluster = clusterOf();
+  const setClocks = (byMs: number) => {
+    for (const id of cluster.ids) cluster.nodeClock(id).jump(byMs);
+    cluster.run(2000);
+  };
+  setClocks(3_600_000);
+  assert.ok(cluster.transact("n1", writesOf("1")).ok);
+  setClocks(-3_600_000);
+  cluster.abandon("n4", "decide", writesOf("2"));
+  assert.ok(cluster.hasSlots);
+
+  cluster.run(90_000);
+  assert.ok(!cluster.hasSlots);
+  assert.deepEqual(valuesAtOne(cluster), ["1", "1"]);
+});
+
 test("a value that shares its round with the next lock gets into the rows", () => {
   const cluster = clusterOf();
   const { agreement, coordinators } = cluster.partsOf("n1");
