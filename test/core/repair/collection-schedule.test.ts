@@ -1,10 +1,11 @@
 /** The schedule of tombstone collection: it has every record that can die, and nothing else is read. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
+import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Write } from "../../../src/core/ports.js";
 import { ALL_RECORDS, ownKey, ownRecord, SPACE, stateOfRecord } from "../../../src/core/replica/storage-keys.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
-import { bytesToMapKey } from "../../../src/util/bytes.js";
+import { bytesToMapKey, utf8 } from "../../../src/util/bytes.js";
 import { founded, planOf, propose, settle } from "../cluster-log/logged-cluster.js";
 import { FeedCluster, Follower } from "../feed/feed-cluster.js";
 import {
@@ -123,6 +124,25 @@ for (const fault of ["unreadable", "flipped", "progress"]) {
     assert.equal(recordCountOf(cluster, "n1"), 0);
   });
 }
+
+test("a cell that the walk has skipped with an unreadable one is collected when that one is written again", () => {
+  const cluster = clusterOf({ seed: "gap", nodes: 1, partitions: 1, bucket: { type: "row", cells: "register" } });
+  const cell = { bucket: "b", key: utf8("row"), context: EMPTY_CONTEXT, level: "ONE", timeoutMs: 1000 } as const;
+  assert.ok(cluster.write("n1", { ...cell, sort: utf8("a"), op: putOf("lasting") }).ok);
+  assert.ok(cluster.write("n1", { ...cell, sort: utf8("b"), op: expiringIn(cluster, 3000) }).ok);
+  const disk = cluster.disk("n1");
+  const [lasting] = disk.keys(ALL_RECORDS.from, ALL_RECORDS.to, 1) as [Uint8Array];
+  const value = disk.peek(lasting);
+  cluster.crash("n1");
+  disk.flip(ownKey("collection"), 150);
+  disk.damage(lasting);
+  cluster.start("n1");
+  cluster.run(1000);
+  cluster.storage("n1").commit([{ key: lasting, value }], () => {});
+
+  cluster.run(90_000);
+  assert.deepEqual(disk.keys(ALL_RECORDS.from, ALL_RECORDS.to, 2), [lasting]);
+});
 
 test("tombstones are collected on a disk that has only its reserve, and after failed commits", () => {
   const cluster = clusterOf({ seed: "full", partitions: 4 });

@@ -1,6 +1,9 @@
 /**
  * Fills a new generation of the schedule (schedule.ts): deletes the earlier ones, and reads the records that this node
  * leads once. After a restart it goes on where it was.
+ *
+ * Where the disk cannot be read, the walk leaves a *gap*, which may hold sound records too. No repair writes those, so
+ * the walk reads each gap again until it can. A restart forgets the gaps: their records then wait for the next generation.
  */
 
 import { compareBytes } from "../../../util/bytes.js";
@@ -9,6 +12,7 @@ import type { JobRun } from "../../jobs/runner.js";
 import { type StepSize, scanSize } from "../../jobs/step-size.js";
 import type { Read, Storage, StoreEntry, Write } from "../../ports.js";
 import { unlessDamaged } from "../../replica/damage.js";
+import { entriesGoneAfterMs } from "../../replica/entry-age.js";
 import { readSlice, shareOfWalk } from "../../replica/slice.js";
 import { ALL_RECORDS, isStorageKey, partitionBounds, partitionIn, placementIn } from "../../replica/storage-keys.js";
 import type { SyncDeps } from "../blocks.js";
@@ -19,14 +23,24 @@ export interface ScheduleWalkDeps extends Pick<SyncDeps, "jobs" | "ring" | "limi
   readonly schedule: Schedule;
 }
 
+interface Gap {
+  readonly from: Uint8Array;
+  readonly to: Uint8Array;
+}
+
+/** The pause after a gap that still cannot be read, as a share of the wait between the votes. A failing disk reads slowly. */
+const GAP_RETRY_SHARE = 1 / 4;
+
 export class ScheduleWalk implements Job {
   readonly name = "tombstone-search";
   readonly priority = "yielding";
   private readonly job: JobRun;
+  private gaps: Gap[] = [];
 
   constructor(private readonly deps: ScheduleWalkDeps) {
     this.job = deps.jobs.add(this);
     deps.schedule.onGeneration = () => {
+      this.gaps = [];
       if (this.job.isRunning) this.start();
     };
   }
@@ -48,19 +62,45 @@ export class ScheduleWalk implements Job {
   }
 
   step(step: JobStep): void {
-    const { storage, schedule, limits } = this.deps;
-    const { progress } = schedule;
     const deletes = this.abandoned().map(({ key }) => ({ key, value: undefined }));
     if (deletes.length > 0) return step.commit(deletes, () => busy());
-    if (this.isComplete) return step.commit([progress.record()], () => done());
-    // Records that cannot be read are skipped. They get their entries when they are repaired.
-    const { entries: stored, next } = readSlice(storage, progress.walkedTo, ALL_RECORDS.to, this.stepSize);
+    if (!this.isComplete) return this.walkOn(step);
+    const [gap] = this.gaps;
+    if (gap === undefined) step.commit([this.deps.schedule.progress.record()], () => done());
+    else this.readAgain(step, gap);
+  }
+
+  private walkOn(step: JobStep): void {
+    const { storage, schedule } = this.deps;
+    const { progress } = schedule;
+    const { entries, next, gapFrom } = readSlice(storage, progress.walkedTo, ALL_RECORDS.to, this.stepSize);
+    this.addEntries(step, entries, () => {
+      if (gapFrom !== undefined) this.gaps.push({ from: gapFrom, to: next ?? ALL_RECORDS.to });
+      progress.walkedTo = next === undefined ? ALL_RECORDS.to : this.nextLed(next);
+    });
+  }
+
+  /** Reads a slice of the first gap. One that is still unreadable goes behind the others. */
+  private readAgain(step: JobStep, gap: Gap): void {
+    const { entries, next, gapFrom } = readSlice(this.deps.storage, gap.from, gap.to, this.stepSize);
+    const others = this.gaps.slice(1);
+    if (gapFrom !== undefined) {
+      this.gaps = [...others, gap];
+      return step.end(done(GAP_RETRY_SHARE * entriesGoneAfterMs(this.deps.limits)));
+    }
+    this.addEntries(step, entries, () => {
+      this.gaps = next === undefined ? others : [{ from: next, to: gap.to }, ...others];
+    });
+  }
+
+  private addEntries(step: JobStep, stored: readonly StoreEntry[], onAdded: () => void): void {
+    const { storage, schedule, limits } = this.deps;
     const entries = stored.flatMap((record) => this.entryOf(record) ?? []);
     if (!entries.every(() => storage.claimRoom(ENTRY_BYTES)))
       return step.end(blocked(UNTIL_WRITABLE, limits.recordRepairRetryMs));
     step.count(stored.length);
-    step.commit([...entries, progress.record()], () => {
-      progress.walkedTo = next === undefined ? ALL_RECORDS.to : this.nextLed(next);
+    step.commit([...entries, schedule.progress.record()], () => {
+      onAdded();
       return busy();
     });
   }
