@@ -113,7 +113,7 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     defect: "a record is deleted while its promise still counts",
     walk: "agreement",
     killedBy: ["core/replica/agreement/acceptor.test", "a record is deleted below the floor"],
-    edits: [{ file: ACCEPTOR, find: "if (promised.timeUs > this.floorUs)\n", replace: "if (false)\n" }],
+    edits: [{ file: ACCEPTOR, find: "if (promised.timeUs > this.floorUs) {", replace: "if (false) {" }],
   },
   {
     name: "new-disk-without-floor",
