@@ -2,7 +2,7 @@
  * The seed of all tests that draw at random. It is fixed, so that a commit passes or fails each time alike.
  * MURMUR_FUZZ_SEED tries another one.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 export const SEED = Number(process.env.MURMUR_FUZZ_SEED ?? 20_261_226);
 

@@ -51,7 +51,7 @@ export class EtcdConnection {
   private constructor(port: number) {
     this.socket = connect({ host: "127.0.0.1", port });
     this.socket.setNoDelay(true);
-    this.socket.on("data", (chunk) => this.onData(chunk));
+    this.socket.on("data", (chunk: Buffer) => this.onData(chunk));
     this.socket.on("error", () => {});
     this.socket.on("close", () => this.finish());
   }

@@ -19,7 +19,7 @@ export class HttpConnection {
     const address = { host: "127.0.0.1", port };
     this.socket = ca === undefined ? connect(address) : connectTls({ ...address, ca });
     this.socket.setNoDelay(true);
-    this.socket.on("data", (chunk) => this.onData(chunk));
+    this.socket.on("data", (chunk: Buffer) => this.onData(chunk));
     this.socket.on("error", () => {});
     this.socket.on("close", () => {
       if (this.onResponse !== undefined)

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { FieldTable } from "../../src/cli/export/field-table.js";
 import { withGuards, withoutGuards } from "../../src/cli/export/formula-guard.js";
 import { csvRows } from "../../src/cli/import/csv.js";

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { gunzipSync } from "node:zlib";
 import { parse } from "csv-parse/sync";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { csvLine, ndjsonLine, type Write, writeOfRow, writesOfLine } from "../../src/cli/export/exported.js";
 import { OutputFile } from "../../src/cli/export/output.js";
 import { compact, membersOf } from "../../src/util/exact-json.js";

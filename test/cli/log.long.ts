@@ -45,7 +45,7 @@ test("the log level is set while the node runs: requests are logged as long as i
     const lines = createInterface({ input: node.stderr })[Symbol.asyncIterator]();
     const next = async (isIt: (line: Record<string, unknown>) => boolean) => {
       for (const deadline = new Deadline(); ; deadline.check()) {
-        const { value } = await lines.next();
+        const { value = "" } = await lines.next();
         const line = JSON.parse(value);
         if (isIt(line)) return line;
       }

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { after, before, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { BINARY_PAGE_TYPE } from "../../src/api/wire/binary-pages.js";
 import { MurmurClient } from "../../src/client/client.js";
 import { binaryCells } from "../../src/client/values/binary-pages.js";

@@ -1,7 +1,7 @@
 /** Pure functions of the client: values, contexts, replicas, errors, the ring. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Contexts } from "../../src/client/buckets/contexts.js";
 import { RingView } from "../../src/client/cluster/ring-view.js";
 import { ordinaryResponse } from "../../src/client/connection/messages.js";

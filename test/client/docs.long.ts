@@ -28,7 +28,7 @@ const COMPILER_OPTIONS = {
   noUncheckedIndexedAccess: true,
   module: "nodenext",
   target: "es2022",
-  lib: ["es2023"],
+  lib: ["es2025"],
   types: [],
 };
 

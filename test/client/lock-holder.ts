@@ -28,5 +28,5 @@ await once(process, "message");
 const written = await outcomeOf(db.bucket("jobs").put("report", "late", { fence: held.token }));
 const renewed = await outcomeOf(held.renew());
 report({ written, renewed, isAborted: held.signal.aborted });
-process.disconnect();
+process.disconnect?.();
 await db.close();

@@ -1,7 +1,7 @@
 /** What a session keeps of its keys, and its token. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { contextText } from "../../src/api/value-json.js";
 import { SeenKeys, type SessionKind } from "../../src/client/sessions/seen-keys.js";
 import { type Context, contextUpTo, EMPTY_CONTEXT, includes } from "../../src/core/crdt/causal-context.js";

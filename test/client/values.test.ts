@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { PassThrough, Readable, Writable } from "node:stream";
 import { test } from "node:test";
 import { runInNewContext } from "node:vm";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeValue, encodeValue } from "../../src/client/values/values.js";
 
 const circle: { self?: unknown } = {};

@@ -1,7 +1,7 @@
 /** Which integers of JSON are read as BigInts, and that every integer is written with the digits that were read. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseWithBigInts, stringifyWithBigInts } from "../../src/util/big-integers.js";
 import "../seed.js";
 

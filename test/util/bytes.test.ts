@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { copyOf, equalBytes, MalformedBytes, Reader, textOf, utf8, Writer } from "../../src/util/bytes.js";
 
 const varint = (value: number) => new Writer(1).varint(value).finish();

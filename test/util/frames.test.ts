@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { SimRandom } from "../../src/sim/random.js";
 import { FRAME_HEADER_BYTES, FrameParser, type ParsedFrames, packFrames } from "../../src/util/frames.js";
 import { below } from "../../src/util/seeded-random.js";

@@ -1,7 +1,7 @@
 /** Glob patterns. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Glob } from "../../src/util/glob.js";
 import { SEED } from "../seed.js";
 

@@ -1,7 +1,7 @@
 /** Hashes: fixed test vectors, and our own implementation compared with the library. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import murmurhash from "murmurhash3js";
 import { bytesToMapKey, utf8 } from "../../src/util/bytes.js";
 import { DIGEST_BYTES, hash128, hashPairInto, tokenOf, xorInto } from "../../src/util/hash.js";

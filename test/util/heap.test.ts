@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Heap } from "../../src/util/heap.js";
 
 test("an empty heap returns undefined", () => {

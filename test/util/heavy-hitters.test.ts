@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { SimRandom } from "../../src/sim/random.js";
 import { HeavyHitters } from "../../src/util/heavy-hitters.js";
 import { below } from "../../src/util/seeded-random.js";

@@ -1,7 +1,7 @@
 /** The scan that counts the levels and values of JSON, and the check that stands in for parsing its deeper levels. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { tryParseJson } from "../../src/util/exact-json.js";
 import { exceededBound, type JsonBounds } from "../../src/util/json-bounds.js";
 import { isJsonWithin, parseUpperLevels } from "../../src/util/json-levels.js";

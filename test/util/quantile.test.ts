@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { QUANTILE_ERROR, Quantiles } from "../../src/util/quantile.js";
 
 const HALF_LIFE_MS = 1000;

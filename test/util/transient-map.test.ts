@@ -1,7 +1,7 @@
 /** A map for entries that come and go behaves as a Map, whenever it moves its entries. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { TransientMap } from "../../src/util/transient-map.js";
 
 const step = fc.record({ key: fc.nat(300), does: fc.constantFrom("add", "add", "delete", "delete oldest") });

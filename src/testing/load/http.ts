@@ -144,7 +144,7 @@ class Connection {
   constructor({ host, port, tls }: Target) {
     this.socket = tls === undefined ? connect({ host, port }) : connectTls({ host, port, ...tls });
     this.socket.setNoDelay(true);
-    this.socket.on("data", (piece) => this.onPiece(piece));
+    this.socket.on("data", (piece: Buffer) => this.onPiece(piece));
     this.socket.on("error", (error: NodeJS.ErrnoException) => {
       this.code = error.code ?? "network";
     });

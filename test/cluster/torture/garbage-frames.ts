@@ -7,7 +7,7 @@
  * to a read with a valid state that was never written, and a pong that claims to remember more of a node than the
  * node itself.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { encodeStorageKey, orderedToken } from "../../../src/core/replica/storage-keys.js";
 import { readMessage, writeMessage } from "../../../src/core/rpc/codec.js";
 import type { Message } from "../../../src/core/rpc/messages.js";

@@ -1,7 +1,7 @@
 /** A rolling upgrade from the previous release: its nodes work beside ours, and its client and its CLI go on. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { ClusterTop } from "../../../src/api/reports/survey-reports.js";
 import { MurmurClient } from "../../../src/client/client.js";
 import * as codec from "../../../src/core/rpc/codec.js";

@@ -1,7 +1,7 @@
 /** When a read is hedged, as a table and a property. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { HedgePolicy } from "../../../src/core/config/cluster.js";
 import { hedgeAfterMs, hedgePolicyText, parseHedgePolicy } from "../../../src/core/config/hedge-policy.js";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Group } from "../../../src/core/coordinator/quorum.js";
 import { ReadTally, WriteTally } from "../../../src/core/coordinator/quorum.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";

@@ -1,7 +1,7 @@
 /** The estimates of replica latency: what they learn, and what they must not. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { Latencies } from "../../../src/core/coordinator/replica-latency.js";
 import { QUANTILE_ERROR } from "../../../src/util/quantile.js";

@@ -2,7 +2,7 @@
  * Random stamps, contexts and states for the tests of lattices. Times and actors are few, so that equal and
  * neighbouring ones are common.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   type Context,
   contextOfDot,

@@ -1,7 +1,7 @@
 /** Context tokens, which clients carry: each belongs to one key. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   contextOfDot,
   contextUpTo,

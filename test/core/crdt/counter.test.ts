@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { type Counter, counter } from "../../../src/core/crdt/counter.js";
 import type { Op } from "../../../src/core/crdt/operation.js";

@@ -7,7 +7,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { type Context, covers, includes, joinContexts, lastStampOf } from "../../../src/core/crdt/causal-context.js";
 import type { Lattice } from "../../../src/core/crdt/lattice.js";

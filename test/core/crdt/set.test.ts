@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { type Context, contextUpTo, EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { EditSet, Op } from "../../../src/core/crdt/operation.js";

@@ -1,7 +1,7 @@
 /** Stripped states: they win over their originals, and change nothing else. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Op } from "../../../src/core/crdt/operation.js";
 import type { Edit } from "../../../src/core/crdt/redis/redis-value.js";
 import { type AnyLattice, CLEARABLE_CELLS, latticeNamed } from "../../../src/core/crdt/registry.js";

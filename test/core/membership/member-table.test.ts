@@ -1,7 +1,7 @@
 /** The table of members: a lattice in which a living member can always refute. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   declaredDead,
   decodeTable,

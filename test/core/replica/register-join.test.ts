@@ -1,7 +1,7 @@
 /** The shortcut that joins two registers in their bytes gives what register.ts gives, or leaves the case to it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { register } from "../../../src/core/crdt/register.js";
 import { type AnyLattice, CLEARABLE_CELLS, latticeNamed } from "../../../src/core/crdt/registry.js";
 import { readStamp, writeStamp } from "../../../src/core/crdt/stamp.js";

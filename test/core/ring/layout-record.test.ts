@@ -1,7 +1,7 @@
 /** Layouts: partitions of tokens, refused settings, differences from the cluster file, and the stored record. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   encodeStorageKey,
   orderedToken,

@@ -1,5 +1,5 @@
 /** Random messages, made from their declarations: a new kind of message is tested without a line here. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Context, joinContexts } from "../../../src/core/crdt/causal-context.js";
 import { binary, context, signed, stamp } from "../../../src/core/rpc/codec-fields.js";
 import * as field from "../../../src/core/rpc/fields.js";

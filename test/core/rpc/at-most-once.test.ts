@@ -1,7 +1,7 @@
 /** Requests that must not be executed twice, over a network that repeats frames. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { AtMostOnce } from "../../../src/core/rpc/at-most-once.js";
 import type { Message } from "../../../src/core/rpc/messages.js";
 import { SimRandom } from "../../../src/sim/random.js";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { EditMap } from "../../../src/core/crdt/operation.js";
 import { readMessage, writeMessage } from "../../../src/core/rpc/codec.js";

@@ -2,7 +2,7 @@
  * Gives fields of real messages extreme values, by their declarations. The rest of a message stays as it is, so that it
  * passes the receiver's first checks and reaches the code behind them.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { binary, context, signed, stamp } from "../../../src/core/rpc/codec-fields.js";
 import * as field from "../../../src/core/rpc/fields.js";
 import { MESSAGES, type Message } from "../../../src/core/rpc/messages.js";

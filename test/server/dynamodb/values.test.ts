@@ -1,7 +1,7 @@
 /** DynamoDB's values and the shapes of its requests, without a node. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   attributes,
   flag,

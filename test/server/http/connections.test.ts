@@ -58,7 +58,8 @@ test("a waiting request has lost its client if that ends its side later, but not
   const edge = await startEdge();
   const waiting: { requester: Requester; begin: () => void }[] = [];
   const write = edge.store.write.bind(edge.store);
-  context.mock.method(edge.store, "write", (...[request, done, requester]: Required<Parameters<typeof write>>) => {
+  context.mock.method(edge.store, "write", (...[request, done, requester]: Parameters<typeof write>) => {
+    assert.ok(requester);
     const { timers } = context.mock;
     timers.enable({ apis: ["setTimeout"] });
     requester.joinQueue?.();

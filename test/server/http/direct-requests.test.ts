@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DirectResponseDecoder, encodeDirectResponse } from "../../../src/api/wire/direct-responses.js";
 import { CANCEL, DIRECT_FRAMES, encodeKeyedRequest, REQUEST_FRAMES } from "../../../src/api/wire/request-frames.js";
 import { parseServerTiming } from "../../../src/client/values/values.js";

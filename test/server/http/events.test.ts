@@ -22,7 +22,7 @@ function assertFits(schema: Schema, data: unknown, where: string): void {
   const fields = data as Readonly<Record<string, unknown>>;
   for (const name of schema.required ?? []) assert.ok(name in fields, `${where} lacks ${name}`);
   for (const [name, value] of Object.entries(fields)) {
-    const property = properties[name];
+    const property: typeof schema | undefined = properties[name];
     assert.ok(property !== undefined, `${where} has ${name}, which is not described`);
     assertFits(property, value, `${where}.${name}`);
   }

@@ -55,7 +55,7 @@ export class Framed {
       for (const resolve of this.waiting.splice(0)) resolve();
     };
     socket.setNoDelay(true).on("close", wake);
-    socket.on("data", (chunk) => {
+    socket.on("data", (chunk: Buffer) => {
       for (const payload of this.parser.push(chunk).payloads) this.answers.push(decodeEither(payload, this.direct));
       wake();
     });

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, beforeEach, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { pageToken } from "../../../src/api/wire/page-token.js";
 import type { Failure } from "../../../src/core/coordinator/requests.js";
 import { orderedToken } from "../../../src/core/replica/storage-keys.js";

@@ -1,7 +1,7 @@
 /** `/openapi.json` accepts every legal request, and describes every answer. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Operation, PARAMETERS } from "../../../src/api/parameters.js";
 import { PROBLEMS } from "../../../src/api/problem.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";

@@ -1,7 +1,7 @@
 /** POST to a counter, a set or a map: operations, the places of mistakes, and answers. */
 import assert from "node:assert/strict";
 import { after, before, beforeEach, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Problem } from "../../../src/api/problem.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { contextUpTo } from "../../../src/core/crdt/causal-context.js";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { rankingOf } from "../../../src/core/crdt/redis/redis-entries.js";
 import { editedJsonOf, IndexedJson, lazyValueIn } from "../../../src/core/crdt/redis/redis-json.js";
 import { countInRange, inRange, type Range } from "../../../src/core/crdt/redis/redis-range.js";

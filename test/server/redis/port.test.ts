@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { connect } from "node:tls";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Parser, type Request } from "../../../src/server/redis/parser.js";
 import { writeTokens } from "../../../src/testing/tokens.js";
 import { makeAuthority, makeCertificate } from "../../certificates.js";

@@ -6,7 +6,7 @@
  * after a crash the acknowledged batches are there and, at most, the first few of the pending ones, each complete.
  */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Storage, StorageError, Write } from "../../../src/core/ports.js";
 import { bytes, type Harness } from "./storage-harness.js";
 

@@ -1,7 +1,7 @@
 /** The heap of timers, compared with a sorted list. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Timer, TimerHeap } from "../../../src/server/system/timer-heap.js";
 
 test("timers come by their time and then by their age, whichever were removed, and however often", () => {

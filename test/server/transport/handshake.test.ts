@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { VERSION } from "../../../src/core/membership/cluster-version.js";
 import { ABILITIES } from "../../../src/core/previous-release.js";
 import { abridged, firstDifference, printable, writeFacts, writeNames } from "../../../src/server/transport/facts.js";

@@ -1,7 +1,7 @@
 /** Reading HTTP/1.1 responses that arrive in pieces of any length. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type HttpResponse, ResponseReader } from "../../../src/testing/load/http.js";
 
 const STREAM: ReadonlyArray<readonly [text: string, response: HttpResponse]> = [

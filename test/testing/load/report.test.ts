@@ -1,7 +1,7 @@
 /** Histograms: percentiles are as exact as promised, histograms can be added up, and too few samples give no percentile. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Histogram, merged, middleMs } from "../../../src/testing/load/report.js";
 
 /** The largest error of a reported duration, as a factor: half the width of a bucket. */

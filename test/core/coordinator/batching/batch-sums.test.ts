@@ -1,7 +1,7 @@
 /** Increments of one counter in one batch, on virtual time: one write, and each has its own outcome. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DEFAULT_HEDGE } from "../../../../src/core/config/cluster.js";
 import { type BatchWrite, batchWrites } from "../../../../src/core/coordinator/batching/batch.js";
 import type { WriteOutcome, WriteRequest } from "../../../../src/core/coordinator/requests.js";

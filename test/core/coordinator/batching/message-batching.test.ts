@@ -1,7 +1,7 @@
 /** Message batching, on a clock and a network made of arrays. */
 import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { GroupingClock, MessageBatcher } from "../../../../src/core/coordinator/batching/message-batching.js";
 import type { Reply, Request } from "../../../../src/core/rpc/messages.js";
 import { SimClock } from "../../../../src/sim/clock.js";

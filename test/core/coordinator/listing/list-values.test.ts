@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { TransactOutcome } from "../../../../src/core/agreement/transactions/transaction-api.js";
 import { DEFAULT_HEDGE } from "../../../../src/core/config/cluster.js";
 import type { Allowance } from "../../../../src/core/coordinator/allowance.js";

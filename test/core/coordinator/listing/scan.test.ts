@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { joinPages } from "../../../../src/core/coordinator/listing/scan.js";
 import type { ScanPage } from "../../../../src/core/rpc/messages.js";
 import { utf8 } from "../../../../src/util/bytes.js";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DEFAULT_HEDGE } from "../../../../src/core/config/cluster.js";
 import type { Level } from "../../../../src/core/config/limits.js";
 import type { Failure } from "../../../../src/core/coordinator/requests.js";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Agreed, agreed, NOTHING } from "../../../../src/core/crdt/agreement/agreed.js";
 import { dueAtMs } from "../../../../src/core/crdt/agreement/agreed-expiry.js";
 import { KnownChanges, NO_CHANGES } from "../../../../src/core/crdt/agreement/known-changes.js";

@@ -1,7 +1,7 @@
 /** The lattice of converted buckets, in which plain records count as agreed states. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { confirmed } from "../../../../src/core/agreement/agreed-change.js";
 import { UNTOUCHED, written } from "../../../../src/core/agreement/agreed-rules.js";
 import { type Agreed, agreed } from "../../../../src/core/crdt/agreement/agreed.js";

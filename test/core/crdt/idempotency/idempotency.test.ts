@@ -1,7 +1,7 @@
 /** Changes with an id: each counts once, whichever owners applied it, and however their states are merged. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DEFAULT_LIMITS } from "../../../../src/core/config/limits.js";
 import { contextUpTo, EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
 import { counter } from "../../../../src/core/crdt/counter.js";

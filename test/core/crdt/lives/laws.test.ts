@@ -1,7 +1,7 @@
 /** The laws of a lattice, and the promise of expiry, for the states that random histories of expiring keys lead to. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { NEVER_MS } from "../../../../src/core/crdt/operation.js";
 import { equalBytes, MalformedBytes } from "../../../../src/util/bytes.js";
 import { below, between, happens, pick, SeededRandom } from "../../../../src/util/seeded-random.js";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DEFAULT_LIMITS } from "../../../../src/core/config/limits.js";
 import { EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
 import { withIds } from "../../../../src/core/crdt/idempotency/idempotency.js";

@@ -1,7 +1,7 @@
 /** Expired lives of merged Redis keys: what a replica that finds a key expired keeps, hides and gives up. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DEFAULT_LIMITS } from "../../../../src/core/config/limits.js";
 import { redis } from "../../../../src/core/crdt/redis/redis.js";
 import type { RedisState } from "../../../../src/core/crdt/redis/redis-state.js";

@@ -1,7 +1,7 @@
 /** The type `redis`: its laws, what concurrent writes make of a key, and its bytes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DEFAULT_LIMITS } from "../../../../src/core/config/limits.js";
 import type { Op } from "../../../../src/core/crdt/operation.js";
 import { redis } from "../../../../src/core/crdt/redis/redis.js";

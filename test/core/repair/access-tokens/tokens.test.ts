@@ -1,7 +1,7 @@
 /** The shared table of access tokens: its merge, its record on disk, and how it spreads over a cluster. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { TokenTable } from "../../../../src/core/replica/access-tokens/token-table.js";
 import { SimClock } from "../../../../src/sim/clock.js";
 import { SimDisk } from "../../../../src/sim/disk.js";
