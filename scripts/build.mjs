@@ -16,9 +16,9 @@ const { npm_lifecycle_event: event, npm_execpath: npm, MURMUR_INSTALLS: isWithin
 function build() {
   // A packed package has its compiled files, and no sources.
   if (!existsSync(join(root, 'tsconfig.json'))) return 0
-  if (event === 'prepare' || event === 'dependencies') omitSqliteBuildsFromLock()
+  if (event === 'prepare' || event === 'dependencies') omitSqliteBuildFromLock()
   if (event === 'dependencies') return 0
-  // Any dependency that is not optional tells whether they are installed.
+  // Any one dependency tells whether they are installed.
   if (event === 'prepare' && folderOf('uplot') === undefined && !isWithinInstall) return install()
   if (event === 'prepare') provideSqlite()
   const typescript = folderOf('typescript')
@@ -62,31 +62,29 @@ function install() {
   return spawnSync(process.execPath, argv, { cwd: root, env, stdio: 'inherit' }).status ?? 1
 }
 
-const SQLITE_PACKAGES = ['better-sqlite3', 'better-sqlite3-13']
-
 /**
- * npm would compile better-sqlite3 12 for minutes also where version 13 has brought its binary, and would run node-gyp
- * for version 13, which needs Python and make. `allowScripts` in package.json forbids both. An npm that does not know
- * that field asks the lock file whether a package has something to build, and forgets our answer when it saves the file.
+ * better-sqlite3 brings its binaries, but `npm ci` would run node-gyp for it, which needs Python and make. `allowScripts`
+ * in package.json forbids that. An npm before 11.19 does not know that field. It asks the lock file whether a package has
+ * something to build, and forgets our answer when it saves the file.
  */
-function omitSqliteBuildsFromLock() {
+function omitSqliteBuildFromLock() {
   const file = join(root, 'package-lock.json')
   if (!existsSync(file)) return
   const lock = JSON.parse(readFileSync(file, 'utf8'))
-  const entries = SQLITE_PACKAGES.flatMap((name) => lock.packages?.[`node_modules/${name}`] ?? [])
-  const built = entries.filter(({ hasInstallScript, gypfile }) => hasInstallScript || gypfile !== false)
-  for (const entry of built) Object.assign(entry, { hasInstallScript: undefined, gypfile: false })
-  if (built.length > 0) writeFileSync(file, `${JSON.stringify(lock, null, 2)}\n`)
+  const entry = lock.packages?.['node_modules/better-sqlite3']
+  if (entry === undefined || (!entry.hasInstallScript && entry.gypfile === false)) return
+  Object.assign(entry, { hasInstallScript: undefined, gypfile: false })
+  writeFileSync(file, `${JSON.stringify(lock, null, 2)}\n`)
 }
 
-/** Runs the install script of better-sqlite3 12, which npm has left out, if neither version loads. */
+/** Compiles SQLite on a platform for which better-sqlite3 has no binary. */
 function provideSqlite() {
-  // Each is tried in a process of its own, because a binary that does not fit may crash it.
-  const loads = (name) => spawnSync(process.execPath, ['-e', `require('${name}')(':memory:')`], { cwd: root }).status === 0
   const folder = folderOf('better-sqlite3')
-  if (folder === undefined || SQLITE_PACKAGES.some(loads)) return
-  console.error('murmurdb: no binary of SQLite loads here; downloading one, or compiling one, which takes some minutes')
-  const argv = [npm, 'run', 'install', '--global=false', '--prefix', folder]
+  // It is tried in a process of its own, because a binary that does not fit may crash it.
+  const loads = () => spawnSync(process.execPath, ['-e', "require('better-sqlite3')(':memory:')"], { cwd: root }).status === 0
+  if (folder === undefined || loads()) return
+  console.error('murmurdb: no binary of SQLite loads here; compiling one, which takes some minutes')
+  const argv = [npm, 'run', 'build-release', '--global=false', '--prefix', folder]
   const { status, stderr } = spawnSync(process.execPath, argv, { encoding: 'utf8', maxBuffer: Number.POSITIVE_INFINITY })
   // The client and the command work without SQLite, so the install goes on.
   if (status !== 0) console.error(`${stderr}murmurdb: a node needs SQLite: install python3, make and g++, and run \`npm ci\` again`)

@@ -22,8 +22,6 @@ test("after npm has saved the lock file, it again says that SQLite has nothing t
   execFileSync(process.execPath, ["scripts/build.mjs"], { cwd: clone, env });
 
   assert.equal(readFileSync(file, "utf8"), committed);
-  for (const name of ["better-sqlite3", "better-sqlite3-13"]) {
-    const { hasInstallScript, gypfile } = JSON.parse(committed).packages[`node_modules/${name}`];
-    assert.deepEqual({ hasInstallScript, gypfile }, { hasInstallScript: undefined, gypfile: false }, name);
-  }
+  const { hasInstallScript, gypfile } = JSON.parse(committed).packages["node_modules/better-sqlite3"];
+  assert.deepEqual({ hasInstallScript, gypfile }, { hasInstallScript: undefined, gypfile: false });
 });

@@ -21,7 +21,7 @@ import { beginPhase } from "./phases.js";
 import { leftOutText, quickFiles } from "./quick-run.js";
 import type { FileTime } from "./run-files.js";
 import { filesOfShard, recordedTimes, recordTimes, shardNamed } from "./times.js";
-import { GC_FLAGS, JIT_FLAGS, NO_GC_THREADS } from "./v8-flags.js";
+import { GC_FLAGS, NO_GC_THREADS } from "./v8-flags.js";
 
 /**
  * Time limits for all short tests, one file of long tests, and all files given: several times what they take on two
@@ -61,14 +61,6 @@ const DETERMINISTIC_PRIORITY = 5;
 /** This one takes minutes, and no real time matters to it. So it runs beside all others, while they leave a core idle. */
 const IN_IDLE_TIME = "sim/simulation.long.ts";
 const IDLE_TIME_FACTOR = 8;
-/**
- * The binary of another Node.js, if one is named, for the tests that only compute: the deterministic long ones, and the
- * short ones whose names begin so. Node.js 24 needs two thirds of the time of 20 for that. For real nodes it needs more.
- */
-const SIMULATION_NODE = process.env.MURMUR_SIMULATION_NODE;
-const COMPUTING = ["core/", "sim/"];
-/** This one starts other tests, and some of those need the SQLite that was compiled for our own Node.js. */
-const ON_OWN_NODE = "sim/mutants/mutants-directed.long.ts";
 /** These take longest among the tests with real processes. They start first, so that no core is idle at the end. */
 const LONGEST = ["bench/", "web/"];
 /** So many of the other long tests run at a time. */
@@ -94,8 +86,6 @@ const ALONE = [
 
 /** Windows has no groups of processes. There, the children of Node.js end with it unless they are detached. */
 const HAS_GROUPS = process.platform !== "win32";
-
-const V8_FLAGS = [...GC_FLAGS, ...JIT_FLAGS];
 
 /**
  * Only these tests reach a registry. The others run without NODE_EXTRA_CA_CERTS, because reading that file can take
@@ -181,25 +171,13 @@ async function runShort(): Promise<number> {
   });
   const notes = () => entries.map((entry) => `${entry}.note`).filter((note) => existsSync(note));
   const running = () => notes().map((note) => readFileSync(note, "utf8"));
-  const elsewhere = entries.filter((_, index) => SIMULATION_NODE !== undefined && groups[index]?.every(onlyComputes));
-  const here = entries.filter((entry) => !elsewhere.includes(entry));
-  const [code, other] = await Promise.all([
-    here.length === 0 ? 0 : run(here, SHORT_MINUTES_MAX, running),
-    elsewhere.length === 0
-      ? undefined
-      : withOutput((output) => run(elsewhere, SHORT_MINUTES_MAX, running, output, SIMULATION_NODE)),
-  ]);
-  process.stdout.write(other?.output ?? "");
+  const code = await run(entries, SHORT_MINUTES_MAX, running);
   const lines = readFileSync(timesFile, "utf8").split("\n").slice(0, -1);
   reportTimes(
     "slowest, by CPU time",
     lines.map((line) => JSON.parse(line) as FileTime),
   );
-  return code || (other?.code ?? 0);
-}
-
-function onlyComputes(name: string): boolean {
-  return COMPUTING.some((start) => name.startsWith(start));
+  return code;
 }
 
 function reportTimes(title: string, times: readonly FileTime[]): void {
@@ -269,19 +247,13 @@ function stagesOf(names: readonly string[]): { title: string; names: string[]; a
 
 /** Shows the output only at the end, so that it is not mixed with that of another run. */
 async function runAndShow(name: string, minutesMax: number): Promise<{ code: number; output: string }> {
-  const isDeterministic = DETERMINISTIC.some((start) => name.startsWith(start));
-  const otherNode = isDeterministic && name !== ON_OWN_NODE ? SIMULATION_NODE : undefined;
-  const ran = await withOutput((output) => run([compiled(name)], minutesMax, () => [name], output, otherNode));
-  process.stdout.write(ran.output);
-  return ran;
-}
-
-async function withOutput(runInto: (descriptor: number) => Promise<number>): Promise<{ code: number; output: string }> {
   const file = join(mkdtempSync(join(scratch, "run-")), "output");
   const descriptor = openSync(file, "w");
-  const code = await runInto(descriptor);
+  const code = await run([compiled(name)], minutesMax, () => [name], descriptor);
   closeSync(descriptor);
-  return { code, output: readFileSync(file, "utf8") };
+  const output = readFileSync(file, "utf8");
+  process.stdout.write(output);
+  return { code, output };
 }
 
 /** `running` names the tests that are not over. */
@@ -290,12 +262,11 @@ async function run(
   minutesMax: number,
   running: () => string[],
   output: number | "inherit" = "inherit",
-  otherNode?: string,
 ): Promise<number> {
   const concurrency = `--test-concurrency=${files.length}`;
   const isSimulation = files.includes(compiled(IN_IDLE_TIME));
-  const flags = otherNode === undefined ? V8_FLAGS : [...GC_FLAGS, "--test-reporter=tap"];
-  const runner = spawn(otherNode ?? process.execPath, [...flags, "--test", concurrency, ...files], {
+  const reporter = `--test-reporter=${output === "inherit" && process.stdout.isTTY ? "spec" : "tap"}`;
+  const runner = spawn(process.execPath, [...GC_FLAGS, "--test", reporter, concurrency, ...files], {
     cwd: root,
     env: files.some((file) => INSTALLING.test(file)) ? process.env : { ...process.env, NODE_EXTRA_CA_CERTS: undefined },
     stdio: ["inherit", output, output],

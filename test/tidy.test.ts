@@ -148,9 +148,7 @@ test("each wrapped library is imported by one module", () => {
   }
 });
 
-test("the lockfile was made on Node 20, and names no registry", () => {
-  const lock = JSON.parse(textOf("package-lock.json"));
-  assert.match(lock.packages["node_modules/better-sqlite3"].version, /^12\./);
+test("the lock files name no registry", () => {
   assert.doesNotMatch(textOf("package-lock.json"), /"resolved"/);
   assert.doesNotMatch(textOf("docs/.vitepress/package-lock.json"), /"resolved"/);
 });

@@ -7,6 +7,3 @@
 export const NO_GC_THREADS = "--single-threaded-gc";
 
 export const GC_FLAGS: readonly string[] = [NO_GC_THREADS, "--min-semi-space-size=16"];
-
-/** Most code of tests has ended before optimising it pays. Node.js 22 has no flag for the budget any more. */
-export const JIT_FLAGS: readonly string[] = process.version.startsWith("v20.") ? ["--interrupt-budget=600000"] : [];

@@ -23,7 +23,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
           cache: npm
       - run: npm ci
       # build.mjs corrects a lock file that was saved without it, as update bots do. Commit that correction.
@@ -38,7 +38,7 @@ jobs:
     runs-on: ubuntu-latest
     # The tests need Debian's packages, and root for network namespaces and small disks.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     timeout-minutes: 60
     steps:

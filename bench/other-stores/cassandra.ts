@@ -14,6 +14,8 @@ import { Missing, NODES, type Store } from "./store.js";
 
 const VERSION = "5.0.9";
 const DRIVER = { name: "cassandra-driver", version: "4.10.0" } as const;
+/** Cassandra 5 does not run on a Java after 17, so the default one may not do. */
+const JAVA = process.env.JAVA_HOME ? join(process.env.JAVA_HOME, "bin", "java") : "java";
 const HEAP = "1G";
 /** Each node takes its whole heap at once, and half as much beside it. */
 const FREE_GIB_MIN = 6;
@@ -34,7 +36,7 @@ export async function startCassandra(keep: Keep, say: (text: string) => void): P
     mkdirSync(home);
     writeFileSync(join(home, "cassandra.yaml"), stringify(settingsOf(host, home, storagePort, clientPort)));
     writeFileSync(join(home, "logback.xml"), LOGBACK);
-    const node = folder.run("java", argvOf(jars, home));
+    const node = folder.run(JAVA, argvOf(jars, home));
     pids.push(node.pid);
     await node.says(/Startup complete/);
   }
@@ -51,7 +53,7 @@ export async function startCassandra(keep: Keep, say: (text: string) => void): P
 
 function reasonAgainst(): string | undefined {
   if (process.platform !== "linux") return "the bench starts it on Linux only";
-  if (versionOf("java", "-version", /version "(17)\b/) === undefined) return "it needs Java 17";
+  if (versionOf(JAVA, "-version", /version "(17)\b/) === undefined) return "it needs Java 17: name that in JAVA_HOME";
   if (versionOf("mvn", "--version", /Apache Maven (\S+)/) === undefined)
     return "Maven, which fetches it, is not installed";
   return freemem() < FREE_GIB_MIN * 2 ** 30 ? `it needs ${FREE_GIB_MIN} GiB of free memory` : undefined;

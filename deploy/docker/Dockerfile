@@ -5,19 +5,18 @@
 # docs/docker.md tells how to run it.
 
 # This stage has a compiler, for processors other than x64 and arm64, for which SQLite comes without a binary.
-FROM node:24 AS install
+FROM node:26 AS install
 WORKDIR /opt/murmur
 COPY murmurdb-[0-9]*.tgz ./
 # Of several package files, npm would install any one.
 RUN set -- murmurdb-*.tgz \
  && if [ $# -gt 1 ]; then echo "there are several package files: $*; delete them, and run npm pack" >&2; exit 1; fi
 RUN npm init --yes \
- && npm pkg set --json 'allowScripts={"better-sqlite3":true}' \
- && has_binary=$(node -p '["x64", "arm64"].includes(process.arch)') \
- && npm install --omit=dev --ignore-scripts=$has_binary ./murmurdb-*.tgz lua-redis-wasm@1.5.0 \
+ && npm install --omit=dev --ignore-scripts ./murmurdb-*.tgz lua-redis-wasm@1.5.0 \
+ && { node -e 'require("better-sqlite3")(":memory:")' || npm run build-release --prefix node_modules/better-sqlite3; } \
  && rm murmurdb-*.tgz
 
-FROM node:24-slim
+FROM node:26-slim
 COPY --from=install /opt/murmur /opt/murmur
 # The node runs as the owner of its keys, which can be any user. A new volume gets the mode of the folder that it covers.
 RUN mkdir --parents --mode=1777 /data /backup/archive

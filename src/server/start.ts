@@ -46,7 +46,6 @@ import { noteRemoval, removalText } from "./removal.js";
 import { type Host, type NodeReports, reportsOf } from "./status.js";
 import { StorageOpenError } from "./storage/errors.js";
 import { realDirectory } from "./storage/files.js";
-import { abortWarning } from "./storage/sqlite-library.js";
 import { openStorage, type SqliteStorage } from "./storage/storage.js";
 import { Certificate } from "./system/certificate.js";
 import { RealClock } from "./system/clock.js";
@@ -103,8 +102,7 @@ export interface RunningNode {
 }
 
 export type StartOutcome =
-  | { readonly ok: true; readonly running: RunningNode }
-  | { readonly ok: false; readonly message: string };
+  { readonly ok: true; readonly running: RunningNode } | { readonly ok: false; readonly message: string };
 
 export const VERSION: string = JSON.parse(
   readFileSync(new URL("../../../package.json", import.meta.url), "utf8"),
@@ -212,8 +210,6 @@ class Starting {
       this.storage = storage;
       const staysOpen = closeToOthers(dataDir);
       if (staysOpen !== undefined) log.warn(staysOpen);
-      const mayAbort = abortWarning();
-      if (mayAbort !== undefined) log.warn(mayAbort);
       log.info(lastRunText(storage));
       if (!this.acceptsStore()) return;
       const serving = () => this.serving;

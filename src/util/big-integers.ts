@@ -2,7 +2,7 @@
  * JSON in which integers keep their digits. `JSON.parse` turns 1726275868403174267 into a double that is written as
  * 1726275868403174100, so such an integer is read as a BigInt, and a BigInt is written as a number.
  *
- * Node.js 20 has neither the source text in a reviver nor `JSON.rawJSON`, so both directions edit the text.
+ * Reading edits the text, because a reviver recurses, and would overflow the stack on JSON that the parser takes.
  */
 import { endOfString, tryParseJson } from "./exact-json.js";
 
@@ -46,7 +46,6 @@ export function eachNumberIn(json: string, visit: (digits: string, at: number) =
   }
 }
 
-/** The walks of this file use a queue, because recursion would overflow the stack on JSON that the parser takes. */
 function hasUnsafeNumber(value: unknown): boolean {
   const holders: object[] = [[value]];
   for (const holder of holders) {
@@ -89,34 +88,10 @@ export function stringifyWithBigInts(value: unknown, digitsOf?: DigitsOf): strin
     }
   }
 
-  let mark = "~0";
-  for (let attempt = 0; attempt < 2; attempt++) {
-    const { json, numbers } = withMarks(value, mark, digitsOf);
-    if (json === undefined || numbers.length === 0) return json;
-    const parts = json.split(`"${mark}"`);
-    if (parts.length === numbers.length + 1) return parts.map((part, at) => part + (numbers[at] ?? "")).join("");
-    mark = unusedMark(json);
-  }
-  throw new TypeError("it changes while it is written");
-}
-
-/** The JSON of a value with a string in place of each number that has digits of its own, and these digits. */
-function withMarks(value: unknown, mark: string, digitsOf?: DigitsOf): { json: string | undefined; numbers: string[] } {
-  const numbers: string[] = [];
   const hidesBigInts = "toJSON" in BigInt.prototype;
-  const json = JSON.stringify(value, function (this: Members, name: string, member: unknown) {
+  return JSON.stringify(value, function (this: Members, name: string, member: unknown) {
     const original = hidesBigInts ? this[name] : member;
     const digits = typeof original === "bigint" ? String(original) : digitsOf?.(this, name, member);
-    if (digits === undefined) return member;
-    numbers.push(digits);
-    return mark;
+    return digits === undefined ? member : JSON.rawJSON(digits);
   });
-  return { json, numbers };
-}
-
-function unusedMark(json: string): string {
-  const used = new Set(json.match(/~\d+/g));
-  let count = 0;
-  while (used.has(`~${count}`)) count++;
-  return `~${count}`;
 }

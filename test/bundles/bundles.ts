@@ -22,7 +22,7 @@ export async function writeBundles(folder: string, changed: ReadonlyMap<string, 
     outExtension: { ".js": ".cjs" },
     bundle: true,
     platform: "node",
-    // Node.js 20 has a code cache only for scripts.
+    // preload.ts keeps a code cache, which only a script has.
     format: "cjs",
     supported: { "dynamic-import": false },
     plugins: [{ name: "as-script", setup: (bundler) => setup(bundler, changed) }],

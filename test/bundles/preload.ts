@@ -2,22 +2,16 @@
 import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import Module from "node:module";
 import { join } from "node:path";
-import { JIT_FLAGS } from "../v8-flags.js";
 import { PROGRAMS } from "./programs.js";
 
 /** By this time a node has started, and has mostly served some requests. */
 const FIRST_SAVE_MS = 3000;
-/** By this time a program without a bundle has loaded those of Node's own modules that it needs. */
-const LOADED_MS = 500;
 
 const [, program, firstWord = ""] = process.argv;
 // Only the original `runMain` obeys --import, with which a node is profiled or weighed.
 const hasImports = `${process.env.NODE_OPTIONS} ${process.execArgv}`.includes("--import");
 const bundled = hasImports ? undefined : Object.entries(PROGRAMS).find(([, file]) => file === program);
-if (require("node:worker_threads").isMainThread) {
-  if (bundled === undefined) setTimeout(setJitFlags, LOADED_MS).unref();
-  else Module.runMain = () => runBundle(...bundled);
-}
+if (bundled !== undefined && require("node:worker_threads").isMainThread) Module.runMain = () => runBundle(...bundled);
 
 function runBundle(name: string, file: string): void {
   const { cachedDataVersionTag }: typeof import("node:v8") = require("node:v8");
@@ -29,7 +23,6 @@ function runBundle(name: string, file: string): void {
   // A code cache holds only for the flags with which it was made, and so does the one of Node's own modules. So the
   // flags change only when a node has loaded its code and started its thread.
   const setFlags = () => {
-    setJitFlags();
     if (name === "test-node" || firstWord === "node") require("../../src/server/system/v8-flags.js");
   };
   const saveCache = (code = 0) => code === 0 && !existsSync(cache) && save(cache, script.createCachedData());
@@ -41,10 +34,6 @@ function runBundle(name: string, file: string): void {
     setFlags();
   }, FIRST_SAVE_MS).unref();
   script.runInThisContext()(Module.createRequire(file), __dirname);
-}
-
-function setJitFlags(): void {
-  for (const flag of JIT_FLAGS) require("node:v8").setFlagsFromString(flag);
 }
 
 function save(file: string, bytes: Buffer): void {

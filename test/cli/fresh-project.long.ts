@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
@@ -35,11 +35,9 @@ function run(command: string, words: readonly string[], cwd = project): string {
 
 const npx = (words: readonly string[], cwd?: string) => run("npx", ["--no-install", "murmur", ...words], cwd);
 
-/** Installs with the SQLite binding of this checkout, because compiling takes a minute, and sets free ports. */
+/** Installs the package, and gives its cluster free ports. */
 function install(...words: string[]): void {
   run("npm", [...words, ...QUIET]);
-  const compiled = join(checkout, "node_modules", "better-sqlite3");
-  if (existsSync(compiled)) cpSync(compiled, join(modules, "better-sqlite3"), { recursive: true });
   const file = join(modules, "murmurdb", "cluster.yaml");
   let next = 0;
   writeFileSync(

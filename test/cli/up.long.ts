@@ -138,10 +138,10 @@ test("the nodes stop by themselves when murmur up is killed, also one that the p
 });
 
 test("an unsupported version of Node.js is refused, with the versions that are supported", async () => {
-  for (const version of ["18.20.0", "20.18.9", "21.7.0", "22.13.1", "23.5.0"]) {
+  for (const version of ["20.19.0", "24.22.0", "25.9.0"]) {
     assert.match(
       runtimeTrouble(version) ?? "",
-      new RegExp(`^Node.js ${version} is not supported; install 20\\.19 or later`),
+      new RegExp(`^Node.js ${version} is not supported; install Node.js 26 or later`),
     );
   }
   assert.equal(runtimeTrouble(), undefined);

@@ -63,8 +63,6 @@ async function disturb(cluster: TestCluster): Promise<void> {
 
 test("under any combination of faults, no write that was acknowledged at QUORUM is lost", async () => {
   await using cluster = await startCluster({ nodes: 5 }, DETECTS_FAILURES);
-  // On Node.js 20, the first `fetch` of a process may never settle if its server dies. So it comes before all faults.
-  await (await fetch(`${cluster.node("n1").url}/health/ready`)).text();
   const kept = new Set<string>();
   let isOver = false;
   const writers = Array.from({ length: WRITERS }, (_, index) => write(cluster, `w${index}`, kept, () => isOver));

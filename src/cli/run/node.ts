@@ -160,18 +160,15 @@ function stopped(running: RunningNode, timeoutMs: number): Promise<boolean> {
   });
 }
 
-/** The first supported minor version of each major version. All major versions after LATEST_LISTED are supported. */
-const LEAST_MINOR: Readonly<Record<number, number>> = { 20: 19, 22: 14, 23: 6 };
-const LATEST_LISTED = 23;
+const NODE_MAJOR_MIN = 26;
 
 /**
  * Why a node cannot run here, or undefined: it needs a tested Node.js, and a better-sqlite3 whose binary fits it. One
  * sentence is clearer than the stack, or the segmentation fault, that would follow.
  */
 export function runtimeTrouble(nodeVersion = process.versions.node): string | undefined {
-  const [major = 0, minor = 0] = nodeVersion.split(".").map(Number);
-  if (!isSupported(major, minor)) {
-    return `Node.js ${nodeVersion} is not supported; install 20.19 or later, 22.14 or later, 23.6 or later, or 24`;
+  if (Number.parseInt(nodeVersion, 10) < NODE_MAJOR_MIN) {
+    return `Node.js ${nodeVersion} is not supported; install Node.js ${NODE_MAJOR_MIN} or later`;
   }
   try {
     loadSqlite();
@@ -179,9 +176,4 @@ export function runtimeTrouble(nodeVersion = process.versions.node): string | un
   } catch (error) {
     return (error as Error).message;
   }
-}
-
-function isSupported(major: number, minor: number): boolean {
-  const leastMinor = LEAST_MINOR[major];
-  return leastMinor === undefined ? major > LATEST_LISTED : minor >= leastMinor;
 }

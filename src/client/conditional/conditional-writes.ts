@@ -3,7 +3,6 @@
  */
 
 import type { EveryField } from "../../util/every-field.js";
-import { withFields } from "../../util/with-fields.js";
 import { type Levels, levelOf } from "../checks/arguments.js";
 import { MurmurError } from "../errors.js";
 import type { CreateOptions, GetOptions, PutOptions, UpdateOptions } from "../types/options.js";
@@ -15,7 +14,7 @@ export function conditionOf(version: string | undefined): PutOptions {
 
 /** The options of a conditional write, with an idempotency key: so it can be repeated. */
 export function withIdempotencyKey<Options extends CreateOptions>(options: Options): Options {
-  return withFields(options, { idempotencyKey: options?.idempotencyKey ?? true });
+  return { ...options, idempotencyKey: options?.idempotencyKey ?? true };
 }
 
 /** The levels that may be less than a majority of all replicas. */

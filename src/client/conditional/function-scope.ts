@@ -16,7 +16,6 @@ interface Client {
 }
 
 const current = new AsyncLocalStorage<FunctionScope>();
-let openScopes = 0;
 
 /** One run of a function, until its writes are made or refused. */
 export class FunctionScope {
@@ -31,9 +30,7 @@ export class FunctionScope {
   constructor(
     private readonly client: Client,
     private onWritten?: (covers: Covers) => void,
-  ) {
-    openScopes++;
-  }
+  ) {}
 
   /** The open scopes in which the caller runs, the innermost first. */
   static around(): readonly FunctionScope[] {
@@ -87,8 +84,6 @@ export class FunctionScope {
     this.reads = [];
     this.onWritten = undefined;
     this.outer = this.outer.filter((each) => each.isOpen);
-    // Before Node.js 24, every promise of the process is slower while a storage is enabled.
-    if (--openScopes === 0) current.disable();
   }
 
   private async follow<Result>(write: Promise<Result>, coversOf: (result?: Result) => Covers): Promise<Result> {

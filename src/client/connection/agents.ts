@@ -4,9 +4,8 @@
 
 import { Agent, type ClientRequest } from "node:http";
 import { Agent as TlsAgent, type AgentOptions as TlsAgentOptions } from "node:https";
-import type { Socket } from "node:net";
+import type { Socket, SocketConstructorOpts } from "node:net";
 import type { Duplex } from "node:stream";
-import { withFields } from "../../util/with-fields.js";
 import type { ClientLimits } from "../limits.js";
 import { openForDirectReads } from "./direct-reads.js";
 import { isStale } from "./messages.js";
@@ -75,11 +74,12 @@ function watchful(Base: typeof Agent): new (deps: AgentDeps) => WatchfulAgent {
     override createConnection(...[given, onCreated]: Parameters<Agent["createConnection"]>): Duplex {
       let socket: Socket | undefined;
       const lookup = NAME_LOOKUPS.lookupFor(this.deps.isLearned, () => connectionStateOf(socket));
-      const options = IS_NODE_JS ? withFields(given, { lookup }) : given;
-      const open = (all: typeof options) => super.createConnection(all, onCreated) as Socket;
+      const options = IS_NODE_JS ? { ...given, lookup } : given;
+      const open = (all: typeof options & Pick<SocketConstructorOpts, "onread">) =>
+        super.createConnection(all, onCreated) as Socket;
       // Some versions of Deno throw at the option `onread`.
       const readsDirectly = this.deps.isForFrames && IS_NODE_JS;
-      socket = readsDirectly ? openForDirectReads((onread) => open(withFields(options, { onread }))) : open(options);
+      socket = readsDirectly ? openForDirectReads((onread) => open({ ...options, onread })) : open(options);
       watchForPauses(socket);
       return this.deps.tls === undefined ? socket : socket.setNoDelay(true);
     }

@@ -8,19 +8,15 @@ import { AsyncLocalStorage } from "node:async_hooks";
 /** A socket or timer that was made during a call keeps this context, so it is emptied when the call ends. */
 const current = new AsyncLocalStorage<{ isUrgent: () => boolean }>();
 const never = (): boolean => false;
-let openCalls = 0;
 
 /** Runs a call, whose requests are urgent whenever `isAwaited` says so. */
 export async function urgentWhile<Result>(isAwaited: () => boolean, call: () => Promise<Result>): Promise<Result> {
   const outer = current.getStore();
   const context = { isUrgent: () => isAwaited() || outer?.isUrgent() === true };
-  openCalls++;
   try {
     return await current.run(context, call);
   } finally {
     context.isUrgent = never;
-    // Before Node.js 24, every promise of the process is slower while a storage is enabled.
-    if (--openCalls === 0) current.disable();
   }
 }
 

@@ -81,8 +81,7 @@ export function traceCalls(options: TracingOptions = {}): () => void {
       const seconds = (performance.now() - begun.startedMs) / 1000;
       recordDuration(seconds, end(begun.span, call, options));
     }
-    // Node.js 20 skips the next subscriber if one leaves while a message is published.
-    if (isStopped) queueMicrotask(leaveIfIdle);
+    if (isStopped) leaveIfIdle();
   });
   const leaveIfIdle = (): void => {
     if (spans.size > 0) return;

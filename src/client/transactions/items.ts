@@ -6,7 +6,6 @@
 import type { ValueResponse } from "../../api/responses.js";
 import { asBuffer } from "../../util/bytes.js";
 import type { EveryField } from "../../util/every-field.js";
-import { withFields } from "../../util/with-fields.js";
 import { checkBucket, checkFields, checkKey, hasNoVersion, versionOf } from "../checks/arguments.js";
 import { badRequest, MurmurError } from "../errors.js";
 import { withSubject } from "../explanations/call-errors.js";
@@ -68,11 +67,13 @@ export function checkedKeys(bucket: string, keys: readonly KeyOrCell[], call: st
 
 function encodeCheck(check: TransactionCheck, place: string, names: readonly string[] = CHECK_FIELDS): SentCheck {
   checkFields(place, check, names);
-  return withFields(checkedKey(check, place), {
+  const key = checkedKey(check, place);
+  const condition = {
     ifAbsent: hasNoVersion(check) || check.ifAbsent,
     ifVersion: versionOf(check),
     ifExists: check.ifExists,
-  } satisfies EveryField<SentCheck, keyof TransactionKey>);
+  } satisfies EveryField<SentCheck, keyof TransactionKey>;
+  return { ...key, ...condition };
 }
 
 export function encodeWrite(
@@ -106,10 +107,11 @@ function encodedWrite(write: TransactionPut | TransactionDelete, place: string, 
   }
   if (value === undefined) throw badRequest(`${place} has no value; give it one, or delete the key`);
   const encoded = encodeInPlace(value, contentType, `${place}.value`, toJson);
-  return withFields(item, {
+  const content = {
     value: asBuffer(encoded.bytes).toString("base64"),
     contentType: encoded.contentType,
     ttl: expiryIn({ ttl, expiresAt }),
     fence,
-  } satisfies EveryField<TransactionPut, keyof TransactionCheck | "expiresAt">);
+  } satisfies EveryField<TransactionPut, keyof TransactionCheck | "expiresAt">;
+  return { ...item, ...content };
 }

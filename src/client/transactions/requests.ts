@@ -5,7 +5,6 @@
 import type { ItemResponse, TransactionRefusalResponse, TransactionResponse } from "../../api/responses.js";
 import { UNDER_WAY_MAX } from "../../api/wire/request-frames.js";
 import { utf8 } from "../../util/bytes.js";
-import { withFields } from "../../util/with-fields.js";
 import { SMALL_BATCH_ITEMS_MAX } from "../buckets/batch.js";
 import { checkFields, idempotencyKeyOf } from "../checks/arguments.js";
 import { clockMsOf } from "../cluster/cluster-clock.js";
@@ -210,10 +209,6 @@ function send(shared: ClientDeps, sent: Request, bounds: CallBounds): Promise<Ou
     const waitsUntilMs = isWrite ? shared.world.nowMs() + ALONE_MS : undefined;
     const isContended = replicas.length > 0;
     const isBrief = !isContended && keys.length <= SMALL_BATCH_ITEMS_MAX;
-    begin(
-      shared,
-      withFields(what, { beginsAtReplica: isContended, isBrief, waitsUntilMs, request, take, onFailed }),
-      bounds,
-    );
+    begin(shared, { ...what, beginsAtReplica: isContended, isBrief, waitsUntilMs, request, take, onFailed }, bounds);
   });
 }

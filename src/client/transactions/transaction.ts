@@ -6,7 +6,6 @@
  * `batchAnswerBytesMax`.
  */
 
-import { withFields } from "../../util/with-fields.js";
 import { bucketNameOf } from "../buckets/bucket-objects.js";
 import { checkFields } from "../checks/arguments.js";
 import { asQueuedCall, type QueuedCall } from "../conditional/call-queue.js";
@@ -206,7 +205,7 @@ class Run implements Transaction {
     const item = { ...options, ...address };
     this.values.checkNoSpread(value);
     const toJson = (valid: unknown, place = "") => this.values.jsonOf(valid, place, address.bucket, nameOf(address));
-    const encode = (valid: unknown) => encodeWrite(withFields(item, { value: valid }), "tx.put", toJson);
+    const encode = (valid: unknown) => encodeWrite({ ...item, value: valid }, "tx.put", toJson);
     const write = bucket instanceof SchemaBucket ? bucket.withValid(key, value, encode) : encode(value);
     const isSuccessor = !namesExpiry(options) && this.returned.has(nameOf(address));
     this.write(address, isSuccessor ? this.asSuccessor(address, write) : write);
@@ -392,7 +391,7 @@ function lastWrite(earlier: SentWrite | undefined, write: SentWrite): SentWrite 
 }
 
 function checkOf({ address, stored: { version } }: Fetched): SentCheck {
-  return version === undefined ? { ...address, ifAbsent: true } : withFields(address, { ifVersion: version });
+  return version === undefined ? { ...address, ifAbsent: true } : { ...address, ifVersion: version };
 }
 
 /** Each read decodes again, so the function may change the object that it gets. */

@@ -6,7 +6,6 @@
  * made and replaced, and only its id can tell.
  */
 
-import { withFields } from "../../util/with-fields.js";
 import { type Agreed, NO_VERSION } from "../crdt/agreement/agreed.js";
 import type { Delete, Put } from "../crdt/operation.js";
 import { compareStamps, type Stamp } from "../crdt/stamp.js";
@@ -192,7 +191,7 @@ function knownAfter({ known }: Agreed, { id, version }: Omit<Propose, "kind">, m
     (untilMs, index) => untilMs <= moment.nowMs || (index < known.count - OLD_IDS_MAX && !isYoung(untilMs)),
   );
   if (id === undefined) return kept;
-  return kept.with(withFields(id, { version, untilMs: Math.floor(moment.nowMs + idKeptMs) }), keptIdsMax);
+  return kept.with({ ...id, version, untilMs: Math.floor(moment.nowMs + idKeptMs) }, keptIdsMax);
 }
 
 /** The state without a change, under a new ballot. */

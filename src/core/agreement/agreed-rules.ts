@@ -4,7 +4,6 @@
  */
 
 import { unreachable } from "../../util/assert.js";
-import { withFields } from "../../util/with-fields.js";
 import type { Limits } from "../config/limits.js";
 import { type Agreed, NO_VERSION, NOTHING } from "../crdt/agreement/agreed.js";
 import { type KnownChanges, NO_CHANGES } from "../crdt/agreement/known-changes.js";
@@ -64,7 +63,7 @@ export const UNTOUCHED: Agreed = { ...NOTHING, stamp: NO_VERSION, version: NO_VE
 export function written(current: Agreed, op: Put | Delete, version: Stamp, fence: number): Agreed {
   const content = op.kind === "put" ? { tombstone: false, contentType: op.contentType, value: op.value } : NOTHING;
   const expiresAtMs = op.kind === "put" ? op.expiresAtMs : undefined;
-  return withFields(current, content, { expiresAtMs, version, fence: Math.max(fence, current.fence) });
+  return { ...current, ...content, expiresAtMs, version, fence: Math.max(fence, current.fence) };
 }
 
 /** The part of a state on which conditions depend. */

@@ -4,7 +4,6 @@
  * such as the version, the expiry and the lock, comes from the acceptors. So the cache cannot make a read stale.
  */
 
-import { withFields } from "../../util/with-fields.js";
 import { type Agreed, headOf } from "../crdt/agreement/agreed.js";
 import { compareStamps } from "../crdt/stamp.js";
 import type { CachedValue } from "../replica/packed/collection-cache.js";
@@ -25,5 +24,5 @@ export function readOf(storageKey: Uint8Array, known: CachedValue | undefined): 
 /** The state that `latestOf` has taken from these responses, with the value that its acceptor may have left out. */
 export function withKnownValue(latest: Agreed, responses: readonly AgreementResponse[], known: CachedValue): Agreed {
   const source = responses.find(({ state }) => state && compareStamps(headOf(state).stamp, latest.stamp) === 0);
-  return source?.status === "same" ? withFields(latest, { value: known.json.bytes }) : latest;
+  return source?.status === "same" ? { ...latest, value: known.json.bytes } : latest;
 }

@@ -13,7 +13,6 @@
  */
 
 import { RequestTime } from "../../util/request-time.js";
-import { withFields } from "../../util/with-fields.js";
 import { DEFAULT_HEDGE, type Hedge } from "../config/cluster.js";
 import { type Context, contextUpTo, highestTimeUs, isEmptyContext, lastStampOf } from "../crdt/causal-context.js";
 import { hasValue, type View } from "../crdt/lattice.js";
@@ -65,7 +64,10 @@ export function readInSession(
 ): void {
   const { seen } = request;
   if (seen === undefined) return read(request, done);
-  const onCaughtUp = (found: CaughtUp) => done(withFields(outcomeOf(deps, request, found), { isReset: found.isReset }));
+  const onCaughtUp = (found: CaughtUp) => {
+    const outcome = outcomeOf(deps, request, found);
+    done(outcome.ok ? { ...outcome, isReset: found.isReset } : outcome);
+  };
   if (seen === ALL_REPLICAS) return catchUp(deps, request, seen, onCaughtUp);
   const time = new RequestTime(deps.clock, request.timeoutMs);
   read(request, (outcome) => {
@@ -85,7 +87,7 @@ export function writeInSession(
   const isRegister = deps.latticeOf(request.bucket).blind;
   const writeAfter = (asked: WriteRequest, before: Seen, isReset?: boolean) =>
     write(isRegister && before !== ALL_REPLICAS ? stampedAbove(asked, before) : asked, (outcome) =>
-      done(outcome.ok ? withFields(outcome, { seen: seenAfter(before, outcome, isRegister), isReset }) : outcome),
+      done(outcome.ok ? { ...outcome, seen: seenAfter(before, outcome, isRegister), isReset } : outcome),
     );
   // A register's write needs only a higher stamp, and nearly always the clock has passed what the session has seen.
   const needsNoRead =
@@ -109,7 +111,7 @@ function stampedAbove(request: WriteRequest, seen: Context): WriteRequest {
   const isEmptyDelete = op.kind === "delete" && sawNothing === true && takesLatest !== true;
   if (ownStampOf(request) !== undefined || isEmptyDelete || hasAllSeen(context, seen, true)) return request;
   const last = lastStampOf(seen);
-  return last === undefined ? request : withFields(request, { context: contextUpTo(last), takesLatest: true });
+  return last === undefined ? request : { ...request, context: contextUpTo(last), takesLatest: true };
 }
 
 function seenAfter(before: Seen, { context, replicas }: WriteOutcome & { ok: true }, isRegister: boolean): Seen {

@@ -12,7 +12,6 @@
 
 import { MalformedBytes } from "../../util/bytes.js";
 import { type Random, u64 } from "../../util/seeded-random.js";
-import { withFields } from "../../util/with-fields.js";
 import type { NodeId } from "../ports.js";
 import type { Message, Once, Request, Serial } from "./messages.js";
 
@@ -36,7 +35,7 @@ export class AtMostOnce {
     const number = (this.lastNumbers.get(to) ?? 0) + 1;
     this.lastNumbers.set(to, number);
     const serial = { sender: this.sender, number };
-    return request.kind === "propose" ? withFields(request, { serial }) : { kind: "once", serial, request };
+    return request.kind === "propose" ? { ...request, serial } : { kind: "once", serial, request };
   }
 
   /**

@@ -21,7 +21,6 @@ import type { ChangesOutcome } from "../../core/feed/feed-api.js";
 import type { NodeApi } from "../../core/node/node-api.js";
 import type { Requester } from "../../core/queue/request-queue.js";
 import { timeLeftMs } from "../../util/request-time.js";
-import { withFields } from "../../util/with-fields.js";
 import type { Complete } from "./complete.js";
 import { Claim, type FetchPlan, NO_ROOM, type ReadBudget, SMALL_BYTES_MAX } from "./read-budget.js";
 
@@ -141,7 +140,7 @@ export class BudgetedReads {
     method: (this: NodeApi, request: Request, done: (outcome: Outcome) => void, requester?: Requester) => void,
     sizeOf: (outcome: NoInfer<Outcome> | Failed) => number | undefined,
   ): FetchPlan<Outcome | Failed> {
-    const request = withFields(asked, { checkedAtVersion: asked.checkedAtVersion ?? this.node.topologyVersion });
+    const request = { ...asked, checkedAtVersion: asked.checkedAtVersion ?? this.node.topologyVersion };
     return {
       waitMs: request.timeoutMs * WAITING_SHARE,
       run: (allowance, waitedMs, done) => method.call(this.node, within(request, allowance, waitedMs), done, requester),
@@ -219,7 +218,7 @@ export class KeyPlan implements FetchPlan<ReadOutcome> {
 }
 
 function within<Request extends Timed>(request: Request, allowance: Allowance, waitedMs: number): Request {
-  return withFields(request, { allowance, timeoutMs: timeLeftMs(request.timeoutMs, waitedMs) });
+  return { ...request, allowance, timeoutMs: timeLeftMs(request.timeoutMs, waitedMs) };
 }
 
 /** Like `within`, but names each field, because V8 adds fields to a copy slowly. */

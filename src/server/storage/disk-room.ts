@@ -8,7 +8,7 @@
  * Free room is what the file system has, and the free pages in store.db, less what the files take even without new
  * records: the database grows when the WAL is copied into it, and the WAL grows up to its limit.
  */
-import { existsSync, type StatsFs, statfsSync } from "node:fs";
+import { existsSync, statfsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import type { Limits } from "../../core/config/limits.js";
 import type { Log, Meter } from "../../core/ports.js";
@@ -194,9 +194,8 @@ export function fileSystemOf(dir: string): FileSystem | undefined {
   const path = resolve(dir);
   if (!existsSync(path)) return path === dirname(path) ? undefined : fileSystemOf(dirname(path));
   try {
-    // Blocks are counted in `frsize`, which older releases of Node.js lack. In a folder that Docker Desktop shares,
-    // `bsize` is 256 times as large.
-    const { bavail, blocks, bsize, frsize, files, ffree }: StatsFs & { frsize?: number } = statfsSync(path);
+    // Blocks are counted in `frsize`. In a folder that Docker Desktop shares, `bsize` is 256 times as large.
+    const { bavail, blocks, bsize, frsize, files, ffree } = statfsSync(path);
     const blockBytes = frsize || bsize;
     if (blocks === 0) return undefined;
     return { bytes: blocks * blockBytes, freeBytes: bavail * blockBytes, inodes: files, freeInodes: ffree };

@@ -9,7 +9,7 @@ import { freePorts } from "../../../src/testing/processes.js";
 import { SeededRandom } from "../../../src/util/seeded-random.js";
 import { eachOf } from "../../process-cluster.js";
 import { SEED } from "../../seed.js";
-import { GC_FLAGS, JIT_FLAGS } from "../../v8-flags.js";
+import { GC_FLAGS } from "../../v8-flags.js";
 import { clusterFile } from "./cluster.js";
 import { type Extreme, extremes, grouped, linesText, mayRun, parseAll, sampled, withSettings } from "./settings.js";
 import { FILE, simulateAll } from "./simulated.js";
@@ -42,7 +42,7 @@ test("real nodes run with the extremes of all settings", async () => {
   // The three nodes of a group share one process.
   await eachOf(groups, availableParallelism(), async (lines) => {
     const file = JSON.stringify(withSettings(clusterFile(await freePorts(6)), lines));
-    const argv = [...GC_FLAGS, ...JIT_FLAGS, CHILD, file];
+    const argv = [...GC_FLAGS, CHILD, file];
     await promisify(execFile)(process.execPath, argv, { timeout: 180_000 }).catch(({ stderr, signal }) =>
       faults.push(`${linesText(lines)}\n${signal ?? stderr}`),
     );

@@ -51,15 +51,8 @@ class Project {
 
   /** Gives the installed package a better-sqlite3 of its own, in new files. */
   installSqlite(): void {
-    for (const name of readdirSync(join(checkout, "node_modules")).filter((each) =>
-      each.startsWith("better-sqlite3"),
-    )) {
-      for (const part of ["package.json", "lib", "build/Release/better_sqlite3.node", "prebuilds"]) {
-        const path = join("node_modules", name, part);
-        if (existsSync(join(checkout, path)))
-          cpSync(join(checkout, path), join(this.installed, "dist", path), { recursive: true });
-      }
-    }
+    const path = join("node_modules", "better-sqlite3");
+    cpSync(join(checkout, path), join(this.installed, "dist", path), { recursive: true });
   }
 
   uninstall(): void {

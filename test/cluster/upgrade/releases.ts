@@ -6,7 +6,17 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { basename, join, sep } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
@@ -41,18 +51,16 @@ export const RELEASES: readonly Release[] = [
 /** These folders have files with the same names as those that tests look for. */
 const NAMESAKES = ["cli", "load", "redis", "sim", "web"];
 
+/** The one file of a release's tests that is compiled too. It draws the messages of that release. */
+const ANY_MESSAGE = "test/**/any-message.ts";
+
 const root = fileURLToPath(new URL("../../../../", import.meta.url));
 
 /** Why the tests of a release cannot run here; undefined: they can. */
 export function reasonToSkip({ commit }: Release): string | undefined {
-  const reason = lackOfSqlite() ?? lackOfHistory(commit);
+  const reason = lackOfHistory(commit);
   if (process.env.MURMUR_REQUIRE_ALL === "1") assert.equal(reason, undefined);
   return reason;
-}
-
-function lackOfSqlite(): string | undefined {
-  if (existsSync(join(root, "node_modules/better-sqlite3/build/Release/better_sqlite3.node"))) return undefined;
-  return "earlier releases need better-sqlite3 12: run `npm run install --prefix node_modules/better-sqlite3`";
 }
 
 function lackOfHistory(commit: string): string | undefined {
@@ -95,9 +103,12 @@ function compile(commit: string): void {
   const paths = ["package.json", "tsconfig.json", "src", "test"];
   const input = execFileSync("git", ["archive", commit, ...paths], { cwd: root, maxBuffer: 2 ** 30 });
   execFileSync("tar", ["-xf", "-"], { cwd: folder, input });
+  // Version 5 of fast-check has no default export.
+  for (const file of globSync(join(folder, ANY_MESSAGE)))
+    writeFileSync(file, readFileSync(file, "utf8").replace("import fc from", "import * as fc from"));
   // Types are not checked: those of our libraries may have changed since.
   const compilerOptions = { noCheck: true, declaration: false };
-  const include = ["src", "test/**/any-message.ts"];
+  const include = ["src", ANY_MESSAGE];
   const project = { extends: "./tsconfig.json", compilerOptions, include, exclude: [] };
   writeFileSync(join(folder, "release.json"), JSON.stringify(project));
   const tsc = join(root, "node_modules", "typescript", "bin", "tsc");

@@ -7,7 +7,6 @@ import { connect as dial } from "node:net";
 import { after, before, test } from "node:test";
 import { CANCEL, DIRECT_FRAMES, encodeRequest, REQUEST_FRAMES } from "../../../src/api/wire/request-frames.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
-import { KEEPS_UPGRADE_BODIES } from "../../../src/server/http/server/declined-upgrades.js";
 import { packFrames } from "../../../src/util/frames.js";
 import { eventually } from "../../eventually.js";
 import { connectWith, type Framed, NO_BODY } from "./framed.js";
@@ -208,9 +207,9 @@ test("requests that ask for such a protocol are answered in their order, and the
     [many, /three$/],
   ] as const) {
     const text = await edge.raw(`GET /v1/nothing HTTP/1.1\r\nHost: localhost\r\n\r\n${put}${last}`);
-    // Later versions of Node.js drop what follows the body in its packet, so the client must be told to send it again.
-    assert.deepEqual(statusesOf(text), KEEPS_UPGRADE_BODIES ? ["404", "204"] : ["404", "204", "200"]);
-    assert.match(text, KEEPS_UPGRADE_BODIES ? / 204 .*Connection: close/s : end);
+    // Node.js drops what follows the body in its packet, so the client must be told to send it again.
+    assert.deepEqual(statusesOf(text), ["404", "204"]);
+    assert.match(text, / 204 .*Connection: close/s);
     const withoutBodies = await edge.raw(`${nothing}${last}`);
     assert.deepEqual(statusesOf(withoutBodies), ["404", "200"]);
     assert.match(withoutBodies, end);

@@ -1,13 +1,12 @@
 /** A store whose threads cannot start, or end, goes on and says so. */
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import threads from "node:worker_threads";
 import { DEFAULT_LIMITS, KIB, MIB } from "../../../src/core/config/limits.js";
-import { abortWarning } from "../../../src/server/storage/sqlite-library.js";
 import { openStorage } from "../../../src/server/storage/storage.js";
 import { utf8 } from "../../../src/util/bytes.js";
 
@@ -96,16 +95,3 @@ for (const [kind, reason] of [
     await close();
   });
 }
-
-test("a binary of better-sqlite3 that would abort this Node.js gets a warning, and no other one", (context) => {
-  const folder = temporaryFolder(context);
-  const compiled = join(folder, "compiled.node");
-  const downloaded = join(folder, "downloaded.node");
-  writeFileSync(compiled, "\0_ZN4node25AddEnvironmentCleanupHookE\0_ZN4node28RemoveEnvironmentCleanupHookE\0");
-  writeFileSync(downloaded, "\0_ZN4node25AddEnvironmentCleanupHookE\0");
-  for (const version of ["24.18.1", "24.20.0", "24.21.0"]) {
-    assert.match(abortWarning(version, compiled) ?? "", /install Node\.js 24\.22 or later/);
-    assert.equal(abortWarning(version, downloaded), undefined);
-  }
-  for (const version of ["22.20.0", "24.22.0", "26.0.0"]) assert.equal(abortWarning(version, compiled), undefined);
-});

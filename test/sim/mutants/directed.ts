@@ -2,7 +2,7 @@
 import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { JIT_FLAGS, NO_GC_THREADS } from "../../v8-flags.js";
+import { NO_GC_THREADS } from "../../v8-flags.js";
 import { KEEP_LINKS, withBuild } from "./build.js";
 import type { DirectedMutant } from "./mutant.js";
 
@@ -19,7 +19,7 @@ const RESULT = /^( *)(?<verdict>ok|not ok) \d+ - (?<name>[^\n]*)\n.*?^\1 {2}\.\.
 export function whyTestSpares(mutant: DirectedMutant): Promise<string | undefined> {
   const [file, words] = mutant.killedBy;
   const pattern = words.replace(/[^\w ]/g, "\\$&");
-  const loader = OF_CORE.test(file) ? WITH_OWN_LOADER : [...JIT_FLAGS, ...KEEP_LINKS];
+  const loader = OF_CORE.test(file) ? WITH_OWN_LOADER : KEEP_LINKS;
   const flags = [NO_GC_THREADS, "--test-reporter=tap", `--test-name-pattern=${pattern}`, ...loader];
   return withBuild(mutant, async (folder) =>
     whyNoKill(await outputOf([...flags, join(folder, "test", `${file}.js`)]), words),

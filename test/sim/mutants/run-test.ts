@@ -3,10 +3,9 @@ import { setFlagsFromString } from "node:v8";
 // These are loaded before the flags change, because Node's code cache does not hold after that.
 import "node:assert/strict";
 import "node:test";
-import { JIT_FLAGS } from "../../v8-flags.js";
 import { load } from "./load.js";
 
 // Most of these processes end before optimising their code pays.
-setFlagsFromString(JIT_FLAGS.length > 0 ? "--interrupt-budget=3000000" : "--no-opt");
+setFlagsFromString("--no-opt");
 setFlagsFromString("--semi-space-growth-factor=16");
 await load(process.argv[2] as string);

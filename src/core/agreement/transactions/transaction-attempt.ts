@@ -7,7 +7,6 @@
 
 import { each } from "../../../util/each.js";
 import type { RequestTime } from "../../../util/request-time.js";
-import { withFields } from "../../../util/with-fields.js";
 import { type Failed, type Failure, type FailureKind, failureBeforeSending } from "../../coordinator/requests.js";
 import type { Slot } from "../../crdt/agreement/slot.js";
 import type { Stamp } from "../../crdt/stamp.js";
@@ -91,7 +90,7 @@ export function sendWhenFree(
   const send = (): void =>
     sendPhase(deps, order, time, (end) => {
       const slot = blockerIn(end);
-      if (slot === undefined || waiter.givesWayTo(slot)) done(withFields(end, { storageKey }));
+      if (slot === undefined || waiter.givesWayTo(slot)) done({ ...end, storageKey });
       else waiter.wait(slot, (failure) => (failure === undefined ? send() : done({ failure, storageKey })));
     });
   send();

@@ -5,7 +5,6 @@
 
 import { bytesToMapKey, compareBytes } from "../../../util/bytes.js";
 import { RequestTime } from "../../../util/request-time.js";
-import { withFields } from "../../../util/with-fields.js";
 import { isAgreed } from "../../coordinator/deps.js";
 import { hereOf, locate, locateRecord } from "../../coordinator/locate.js";
 import { planFor } from "../../coordinator/quorum.js";
@@ -94,11 +93,12 @@ export class Transactions {
 
   private itemOf(given: TransactionKey & Partial<TransactionWrite>, list: Item["list"], index: number): Item {
     const { op, condition = READING.condition, fence } = given;
-    return withFields(this.located(given), {
+    return {
+      ...this.located(given),
       list,
       index,
       wanted: { op: list === "writes" ? op : undefined, condition, fence },
-    });
+    };
   }
 
   private refusalOfKeys(keys: readonly LocatedKey[], keysMax = TRANSACTION_KEYS_MAX): Failed | undefined {

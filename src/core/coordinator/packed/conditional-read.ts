@@ -3,7 +3,6 @@
  * state responds "same". The rest of the read sees an ordinary response with the cached state, so all its rules apply.
  */
 
-import { withFields } from "../../../util/with-fields.js";
 import type { OnReply, RecordResponse } from "../../rpc/messages.js";
 import type { RpcCall } from "../../rpc/rpc.js";
 import type { CoordinatorDeps } from "../deps.js";
@@ -31,5 +30,5 @@ export function withConditionalReads(deps: CoordinatorDeps, storageKey: Uint8Arr
       onRead({ kind: "read-reply", responses });
     });
   };
-  return withFields(deps, { call });
+  return { ...deps, call };
 }

@@ -6,7 +6,6 @@
  * is merged and repaired, and a late one is hedged. Every cell that the client gets has passed its checksum here.
  */
 
-import { withFields } from "../../../util/with-fields.js";
 import type { NodeId } from "../../ports.js";
 import type { OnReply, Range, RangeReply } from "../../rpc/messages.js";
 import { isOwnPage, type OwnPage } from "../../rpc/own-replies.js";
@@ -28,7 +27,7 @@ export function withConditionalRanges(deps: CoordinatorDeps, question: Range): C
   const askPeerNow = (peer: NodeId, timeoutMs: number, onPage: OnPage): CancelRequest => {
     if (ownPage === undefined) return deps.call<Range["kind"]>(peer, question, timeoutMs, onPage);
     const same: RangeReply = { kind: "range-reply", pages: [ownPage] };
-    return deps.call<Range["kind"]>(peer, withFields(question, { digest: ownPage.digest }), timeoutMs, (reply) =>
+    return deps.call<Range["kind"]>(peer, { ...question, digest: ownPage.digest }, timeoutMs, (reply) =>
       onPage(reply?.kind === "range-reply" && reply.pages.length === 0 ? same : reply),
     );
   };
@@ -57,5 +56,5 @@ export function withConditionalRanges(deps: CoordinatorDeps, question: Range): C
     if (isQuestion) return askPeer(to, timeoutMs, onReply as OnPage);
     return deps.call(to, request, timeoutMs, onReply);
   };
-  return withFields(deps, { call });
+  return { ...deps, call };
 }

@@ -20,7 +20,6 @@
  * lives-state.ts has the state, lifetimes.ts what it shows, and life-change.ts its changes. aliases.ts says why lives
  * add up, and ids-in-lives.ts how a change counts once in all of them.
  */
-import { withFields } from "../../../util/with-fields.js";
 import { type Context, contextOfDot, lastStampOf } from "../causal-context.js";
 import { isWholeWhenPruned } from "../dot-store.js";
 import type { Lattice, Lives, Part, View } from "../lattice.js";
@@ -121,11 +120,11 @@ function viewOf<Inner>(
   const history = historyOf(inner, state);
   if (deadlineMs === 0) return { contents: [], context: contextOfAbsent(history), history };
   const view = innerView(value, nowMs);
-  if (deadlineMs === NEVER_MS) return withFields(view, { history });
+  if (deadlineMs === NEVER_MS) return { ...view, history };
   const { context, collection } = view;
-  const contents = view.contents.map((content) => withFields(content, { expiresAtMs: deadlineMs }));
+  const contents = view.contents.map((content) => ({ ...content, expiresAtMs: deadlineMs }));
   if (collection === undefined) return { contents, context, history };
-  return { contents, context, history, collection: withFields(collection, { expiresAtMs: deadlineMs }) };
+  return { contents, context, history, collection: { ...collection, expiresAtMs: deadlineMs } };
 }
 
 function removeObserved<Inner>(

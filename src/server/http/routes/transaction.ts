@@ -16,7 +16,6 @@ import { contextText, storedJson } from "../../../api/value-json.js";
 import type { TransactionKey, TransactOutcome } from "../../../core/agreement/transactions/transaction-api.js";
 import type { View } from "../../../core/crdt/lattice.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
-import { withFields } from "../../../util/with-fields.js";
 import type { Items } from "../../edge/access.js";
 import { problemOf } from "../../edge/failure-problems.js";
 import { keepExpiries } from "../../edge/kept-expiry.js";
@@ -85,7 +84,7 @@ function begin(call: HttpCall<true>): Problem | undefined {
       "a transaction",
       (body) => parseTransaction(edge, body, idKey, ttlFrom),
       usesOf,
-      (parsed) => run(call, withFields(parsed, { beganMs, caller })),
+      (parsed) => run(call, { ...parsed, beganMs, caller }),
     )
   );
 }

@@ -1,7 +1,7 @@
 /**
- * Requests with a body that ask for another protocol, such as h2c, on Node.js 25 and later.
+ * Requests with a body that ask for another protocol, such as h2c.
  *
- * There node:http keeps the body of an upgrade for itself, so `ignoreUpgrade` works only for requests without one. The
+ * node:http keeps the body of an upgrade for itself, so `ignoreUpgrade` works only for requests without one. The
  * others are declined in `shouldUpgradeCallback`, and then node:http drops what follows them in the same packet. A client
  * that may have lost a request so must not wait for its response, and gets its connection closed. But Java's client
  * asks for h2c in every request, and should keep its connection. So the bytes of these requests are counted: nothing
@@ -10,9 +10,6 @@
 
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-
-/** Whether this Node.js needs `declineUpgradesWithBodies`. */
-export const KEEPS_UPGRADE_BODIES: boolean = Number.parseInt(process.versions.node, 10) > 24;
 
 /** `accepts` says whether the server speaks the protocol for which a request asks. */
 export function declineUpgradesWithBodies(server: Server, accepts: (request: IncomingMessage) => boolean): void {
