@@ -178,3 +178,7 @@ test("every export is imported by another file", () => {
   }
   assert.deepEqual(unused, []);
 });
+
+test("each run of fast-check is awaited, because a test that does not wait for it may pass whatever it finds", () => {
+  assert.deepEqual(offendersOf(everything, /(?<!await )\bfc\.(assert|sample|check)\(/), []);
+});

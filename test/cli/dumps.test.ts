@@ -279,13 +279,13 @@ const piece = fc.oneof(
 );
 const text = fc.array(piece, { maxLength: 4 }).map((pieces) => pieces.join(""));
 
-test("wherever a spreadsheet splits a guarded text, it finds no formula, and the guards come off again", () => {
+test("wherever a spreadsheet splits a guarded text, it finds no formula, and the guards come off again", async () => {
   const property = fc.property(text, (plain) => {
     const guarded = withGuards(plain);
     assert.equal(withoutGuards(guarded), plain);
     if (!/^[-+][\d.,]+$/.test(plain)) assert.doesNotMatch(guarded, /(^|[;\t\r\n])[ "]*[-+=@＝]/);
   });
-  fc.assert(property, { numRuns: 2000 });
+  await fc.assert(property, { numRuns: 2000 });
 });
 
 test("each form comes back through an import unchanged", async () => {
@@ -300,7 +300,7 @@ test("each form comes back through an import unchanged", async () => {
     z: fc.option(text),
   });
   const entries = fc.array(fc.tuple(text.filter(Boolean), value), { minLength: 1, maxLength: 30, size: "max" });
-  const property = fc.asyncProperty(entries, async (records) => {
+  const property = fc.property(entries, async (records) => {
     const bucket = `b${buckets++}`;
     for (const [key, each] of records) await node.db.bucket(bucket).put(key, each);
     for (const to of ["spreadsheet", "database", "mysql"]) {

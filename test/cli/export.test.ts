@@ -43,8 +43,8 @@ const writes: fc.Arbitrary<Write> = fc
   .tuple(names, sorts, contents)
   .map(([key, sort, content]) => ({ key, sort, content }));
 
-test("each write is the same after it was a line, in JSON and in CSV", () => {
-  fc.assert(
+test("each write is the same after it was a line, in JSON and in CSV", async () => {
+  await fc.assert(
     fc.property(writes, (write) => {
       const line = ndjsonLine("b", write);
       assert.deepEqual(writesOfLine(JSON.parse(line), line), [write]);
@@ -94,9 +94,9 @@ test("an export that has failed before its first page begins its file again", as
   assert.equal(readFileSync(path, "utf8"), "head\n");
 });
 
-test("the members of a JSON text are those that JSON.parse finds", () => {
+test("the members of a JSON text are those that JSON.parse finds", async () => {
   const containers = fc.oneof(fc.array(fc.jsonValue()), fc.dictionary(fc.string(), fc.jsonValue()));
-  fc.assert(
+  await fc.assert(
     fc.property(containers, (value) => {
       const indented = JSON.stringify(value, undefined, 2);
       assert.equal(compact(indented), JSON.stringify(value));

@@ -53,7 +53,7 @@ const CELL = fc.record({
 
 test("ranges of any cells, in both orders and page by page", async () => {
   let rows = 0;
-  const property = fc.asyncProperty(fc.array(CELL, { maxLength: 8 }), fc.boolean(), async (cells, reverse) => {
+  const property = fc.property(fc.array(CELL, { maxLength: 8 }), fc.boolean(), async (cells, reverse) => {
     const row = `row-${rows++}`;
     for (const { sort, value, ttl, contentType } of cells) {
       const type = value instanceof Uint8Array ? contentType : undefined;

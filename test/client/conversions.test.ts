@@ -12,16 +12,16 @@ import { contextUpTo, encodeContextToken } from "../../src/core/crdt/causal-cont
 import { partitionOf } from "../../src/core/ring/layout.js";
 import { tokenOf } from "../../src/util/hash.js";
 
-test("values are the same after encoding and decoding", () => {
+test("values are the same after encoding and decoding", async () => {
   const decoded = (value: unknown) => {
     const { bytes, contentType } = encodeValue(value);
     return decodeValue(bytes, contentType, false);
   };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.jsonValue(), (value) => assert.deepEqual(decoded(value), JSON.parse(JSON.stringify(value)))),
   );
-  fc.assert(fc.property(fc.string({ unit: "grapheme" }), (text) => assert.equal(decoded(text), text)));
-  fc.assert(fc.property(fc.uint8Array(), (bytes) => assert.deepEqual(decoded(bytes), bytes)));
+  await fc.assert(fc.property(fc.string({ unit: "grapheme" }), (text) => assert.equal(decoded(text), text)));
+  await fc.assert(fc.property(fc.uint8Array(), (bytes) => assert.deepEqual(decoded(bytes), bytes)));
 });
 
 test("a value is decoded by its content type, or returned as bytes if it does not fit", () => {

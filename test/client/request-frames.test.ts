@@ -11,9 +11,9 @@ const headers = fc.uniqueArray(
 const body = fc.uint8Array({ maxLength: 100 });
 const id = fc.nat({ max: 0xffff_ffff });
 
-test("requests and answers are read as they were written", () => {
+test("requests and answers are read as they were written", async () => {
   const methods = fc.constantFrom("", "GET", "HEAD", "PUT", "POST", "DELETE");
-  fc.assert(
+  await fc.assert(
     fc.property(id, methods, latin1, headers, body, (number, method, path, pairs, bytes) => {
       const read = decodeRequest(encodeRequest(number, method, path, pairs.flat(), bytes));
       assert.deepEqual(

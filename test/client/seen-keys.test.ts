@@ -92,7 +92,7 @@ test("a token that was changed, cut or made up is refused", () => {
   for (const text of damaged) assert.throws(() => open(text), { code: "bad-request", message: /token is not valid/ });
 });
 
-test("whatever the order in which calls end and keys are evicted, a call sends all that earlier ones have seen", () => {
+test("whatever the order in which calls end and keys are evicted, a call sends all that earlier ones have seen", async () => {
   const step = fc.record({ key: fc.nat(3), ends: fc.option(fc.nat(5)), actor: fc.bigInt(1n, 40n) });
   const property = fc.property(fc.array(step, { maxLength: 150, size: "max" }), (steps) => {
     const keys = sessions(2).open();
@@ -112,7 +112,7 @@ test("whatever the order in which calls end and keys are evicted, a call sends a
       });
     }
   });
-  fc.assert(property, { numRuns: 60 });
+  await fc.assert(property, { numRuns: 60 });
 });
 
 test("the context of a register gives the text that a node would have sent", () => {
@@ -153,7 +153,7 @@ test("tokens keep to their lengths with all their filters", () => {
   }
 });
 
-test("joined tokens have all that each had, and claim a quorum only for what was on one", () => {
+test("joined tokens have all that each had, and claim a quorum only for what was on one", async () => {
   const answer = fc.record({ key: fc.nat(5), isOnQuorum: fc.boolean() });
   const ofSession = fc.uniqueArray(answer, { selector: ({ key }) => key });
   const property = fc.property(fc.array(ofSession, { maxLength: 4 }), (all) => {
@@ -178,5 +178,5 @@ test("joined tokens have all that each had, and claim a quorum only for what was
       }
     }
   });
-  fc.assert(property, { numRuns: 60 });
+  await fc.assert(property, { numRuns: 60 });
 });

@@ -119,12 +119,12 @@ test("bytes share no memory with others, neither those sent nor those received",
   assert.deepEqual(encodeValue(runInNewContext("new Uint8Array([1, 2])")).bytes, Uint8Array.of(1, 2));
 });
 
-test("every string and every list of bytes is kept or refused", () => {
+test("every string and every list of bytes is kept or refused", async () => {
   const kept = (value: unknown) => {
     const { bytes, contentType } = encodeValue(value);
     assert.deepEqual(decodeValue(bytes, contentType, false), value);
   };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: "binary" }), fc.uint8Array(), (text, bytes) => {
       kept(text);
       kept(bytes);

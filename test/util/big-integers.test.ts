@@ -26,9 +26,9 @@ test("an integer is a BigInt if its double has other digits, or with the option 
   assert.equal(parseWithBigInts(`[${ID}`, false), undefined);
 });
 
-test("whatever JavaScript has written comes back as JSON.parse reads it", () => {
+test("whatever JavaScript has written comes back as JSON.parse reads it", async () => {
   const large = fc.oneof(fc.double({ noNaN: true }), fc.bigInt(-(2n ** 72n), 2n ** 72n).map(Number));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.jsonValue(), fc.array(large), (value, numbers) => {
       const json = JSON.stringify([value, numbers]);
       assert.deepEqual(parseWithBigInts(json, false), JSON.parse(json));
@@ -36,7 +36,7 @@ test("whatever JavaScript has written comes back as JSON.parse reads it", () => 
   );
 });
 
-test("any text of integers is written again as it was read, also beside strings that look like marks", () => {
+test("any text of integers is written again as it was read, also beside strings that look like marks", async () => {
   const names = fc.constantFrom("a", "~0", "~1", "__proto__");
   const { json } = fc.letrec<{ json: string }>((inner) => ({
     json: fc.oneof(
@@ -49,7 +49,7 @@ test("any text of integers is written again as it was read, also beside strings 
         .map((members) => `{${members.map(([name, text]) => `"${name}":${text}`).join()}}`),
     ),
   }));
-  fc.assert(
+  await fc.assert(
     fc.property(json, fc.boolean(), (text, useBigInt) => {
       assert.equal(stringifyWithBigInts(parseWithBigInts(text, useBigInt)), text);
     }),

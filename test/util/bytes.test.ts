@@ -5,10 +5,10 @@ import { copyOf, equalBytes, MalformedBytes, Reader, textOf, utf8, Writer } from
 
 const varint = (value: number) => new Writer(1).varint(value).finish();
 
-test("a varint takes one byte for each seven bits, and is read back", () => {
+test("a varint takes one byte for each seven bits, and is read back", async () => {
   const sizes = [0, 127, 128, 2 ** 14, 2 ** 32, Number.MAX_SAFE_INTEGER].map((value) => varint(value).length);
   assert.deepEqual(sizes, [1, 1, 2, 3, 5, 8]);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.maxSafeNat(), (value) => {
       const reader = new Reader(varint(value));
       assert.equal(reader.varint(), value);

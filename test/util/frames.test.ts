@@ -49,8 +49,8 @@ const chunkSizes = fc.array(fc.oneof(fc.integer({ min: 1, max: 30 }), fc.integer
   maxLength: 6,
 });
 
-test("the parsed frames are those that were sent, however the stream is cut", () => {
-  fc.assert(
+test("the parsed frames are those that were sent, however the stream is cut", async () => {
+  await fc.assert(
     fc.property(payloads, chunkSizes, (sent, sizes) => {
       const { payloads: received, malformed } = parse(streamOf(sent), sizes);
       assert.equal(malformed, undefined);
@@ -60,12 +60,12 @@ test("the parsed frames are those that were sent, however the stream is cut", ()
   );
 });
 
-test("a damaged stream gives the same frames and the same error, however it is cut", () => {
+test("a damaged stream gives the same frames and the same error, however it is cut", async () => {
   const damage = fc.tuple(
     fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }),
     fc.integer({ min: 1, max: 255 }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(payloads, chunkSizes, damage, (sent, sizes, [place, flip]) => {
       const stream = streamOf(sent);
       if (stream.length === 0) return;

@@ -29,7 +29,7 @@ test("a glob matches as in Redis", () => {
   }
 });
 
-test("a glob of any length agrees with a regular expression", () => {
+test("a glob of any length agrees with a regular expression", async () => {
   const part = fc.constantFrom(
     ["a", "a", "a"],
     ["€", "€", "€"],
@@ -48,7 +48,7 @@ test("a glob of any length agrees with a regular expression", () => {
     assert.ok(glob.matches(text));
     assert.equal(glob.matches(other), new RegExp(`^${joined(1, ".*")}$`).test(other));
   });
-  fc.assert(property, { seed: SEED });
+  await fc.assert(property, { seed: SEED });
 });
 
 test("a match reads each character once, and a set in brackets once for each different character", () => {

@@ -16,7 +16,7 @@ test("a token is the first 64 bits of MurmurHash3 x64-128, signed", () => {
   assert.equal(tokenOf(utf8(text)), BigInt.asIntN(64, 0xe34bbc7bbc071b6cn));
 });
 
-test("a token equals the library's, for keys of every length and after any other hash", () => {
+test("a token equals the library's, for keys of every length and after any other hash", async () => {
   const assertEqual = (key: Uint8Array) => {
     const expected = BigInt.asIntN(64, BigInt(`0x${murmurhash.x64.hash128(bytesToMapKey(key)).slice(0, 16)}`));
     // This leaves other bytes than zeros in the memory that all hashes share.
@@ -25,7 +25,7 @@ test("a token equals the library's, for keys of every length and after any other
   };
   for (let length = 0; length <= 300; length++) assertEqual(Buffer.alloc(length, 0xfe));
   // There are so many runs that the later ones meet V8's optimized code.
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 300, size: "max" }), assertEqual), { numRuns: 3000 });
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 300, size: "max" }), assertEqual), { numRuns: 3000 });
 });
 
 test("the token of a text that is not ASCII is that of its UTF-8 bytes", () => {
@@ -52,10 +52,10 @@ test("the hash has SMHasher's verification value for MurmurHash3_x86_128", () =>
   assert.equal(hex(hash128(0, hashes)).slice(0, 8), "b3ece62a");
 });
 
-test("our own 128-bit hash equals the library's, for every seed and length", () => {
+test("our own 128-bit hash equals the library's, for every seed and length", async () => {
   const long = fc.integer({ min: 4090, max: 8200 }).map((length) => Uint8Array.from({ length }, (_, at) => at * 31));
   const bytes = fc.oneof({ weight: 4, arbitrary: fc.uint8Array({ maxLength: 100 }) }, long);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: -(2 ** 31), max: 2 ** 32 - 1 }), bytes, (seed, input) => {
       assert.equal(hex(hash128(seed, input)), murmurhash.x86.hash128(bytesToMapKey(input), seed));
     }),
@@ -75,8 +75,8 @@ test("a pair is hashed as the length of its first part and both parts, also beyo
   }
 });
 
-test("a hash does not depend on the position of the bytes in their buffer", () => {
-  fc.assert(
+test("a hash does not depend on the position of the bytes in their buffer", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 64 }), fc.nat(63), (bytes, start) => {
       const view = bytes.subarray(Math.min(start, bytes.length));
       assert.deepEqual(hash128(7, view), hash128(7, Uint8Array.from(view)));
@@ -84,8 +84,8 @@ test("a hash does not depend on the position of the bytes in their buffer", () =
   );
 });
 
-test("xorInto adds and removes rows, in any order", () => {
-  fc.assert(
+test("xorInto adds and removes rows, in any order", async () => {
+  await fc.assert(
     fc.property(digests, digests, digests, (a, b, c) => {
       const one = Uint8Array.from(a);
       xorInto(one, b);

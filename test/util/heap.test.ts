@@ -10,9 +10,9 @@ test("an empty heap returns undefined", () => {
   assert.equal(heap.pop(), undefined);
 });
 
-test("a heap agrees with a stably sorted array after any pushes and pops", () => {
+test("a heap agrees with a stably sorted array after any pushes and pops", async () => {
   const steps = fc.array(fc.option(fc.nat(20), { nil: undefined, freq: 3 }), { maxLength: 400 });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (keys) => {
       const heap = new Heap<string>();
       const model: { key: number; item: string }[] = [];

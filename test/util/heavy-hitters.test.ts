@@ -27,9 +27,9 @@ describe("the most frequent names", () => {
     assert.equal(hitters.leastOf("nobody"), 0);
   });
 
-  test("have counts that are never too small and at most `error` too large, and no frequent name is missing", () => {
+  test("have counts that are never too small and at most `error` too large, and no frequent name is missing", async () => {
     const event = fc.record({ name: fc.integer({ min: 0, max: 30 }).map(String), isMarked: fc.boolean() });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 12 }), fc.array(event, { maxLength: 400 }), (places, events) => {
         const hitters = new HeavyHitters(places);
         for (const { name, isMarked } of events) hitters.record(name, isMarked);

@@ -28,8 +28,8 @@ const { json: anyJson } = fc.letrec((tie) => ({
 }));
 const anyText = fc.tuple(anyJson, fc.nat(1)).map(([json, indent]) => JSON.stringify(json, undefined, indent));
 
-test("each bound is exact, whatever the strings hold", () => {
-  fc.assert(
+test("each bound is exact, whatever the strings hold", async () => {
+  await fc.assert(
     fc.property(anyText, (text) => {
       const exact = measure(JSON.parse(text));
       assert.equal(exceededBound(Buffer.from(text), exact), undefined);
@@ -42,13 +42,13 @@ test("each bound is exact, whatever the strings hold", () => {
   );
 });
 
-test("the check accepts what JSON.parse accepts, and nothing else", () => {
+test("the check accepts what JSON.parse accepts, and nothing else", async () => {
   const piece = fc.constantFrom(...'[]{},:"\\ \t\n\r\f\0\x1f\x7f\u00a0\ufeff01-+.eE/ux', "", "null", "\\u00e9", '"a":');
   const damaged = fc
     .tuple(anyText, fc.nat(), fc.nat(1), piece)
     .map(([text, at, cut, added]) => text.slice(0, at % text.length) + added + text.slice((at % text.length) + cut));
   const jumbled = fc.array(piece, { maxLength: 5 }).map((pieces) => pieces.join(""));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(anyText, damaged, jumbled), (text) => {
       assert.equal(isJsonWithin(text, 10), tryParseJson(text) !== undefined);
     }),

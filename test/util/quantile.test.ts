@@ -19,8 +19,8 @@ function sortedQuantile(values: readonly number[], share: number): number {
 
 const durations = fc.array(fc.double({ min: 0.05, max: 60_000, noNaN: true }), { minLength: 100, maxLength: 400 });
 
-test("a quantile is never below the exact one, and at most the width of a bucket above it", () => {
-  fc.assert(
+test("a quantile is never below the exact one, and at most the width of a bucket above it", async () => {
+  await fc.assert(
     fc.property(durations, fc.constantFrom(0.5, 0.9, 0.95, 0.99), (values, share) => {
       const exact = sortedQuantile(values, share);
       const estimate = of(values).quantile(share) as number;

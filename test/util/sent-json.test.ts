@@ -45,11 +45,11 @@ test("an integer is exact, or none", () => {
   }
 });
 
-test("the value is that of JSON.parse, however deep, and so are the errors", () => {
+test("the value is that of JSON.parse, however deep, and so are the errors", async () => {
   const texts = fc
     .json({ maxDepth: 5 })
     .chain((json) => fc.constantFrom(json, `[1.0,${json}]`, `{"2":${json},"__proto__":1}`));
-  fc.assert(
+  await fc.assert(
     fc.property(texts, (json) => {
       assert.deepEqual(parseSentJson(json), JSON.parse(json));
       assert.deepEqual(JSON.parse(stored(json)), JSON.parse(json));

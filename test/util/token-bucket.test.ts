@@ -13,9 +13,9 @@ test("a bucket allows extra requests from its savings, then only the given perce
   assert.equal(spent(), 3);
 });
 
-test("even if every request wants an extra one, only the percentage and the savings are allowed", () => {
+test("even if every request wants an extra one, only the percentage and the savings are allowed", async () => {
   const percent = fc.double({ min: 0, max: 100, noNaN: true });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 500 }), percent, fc.integer({ min: 1, max: 5000 }), (bank, budget, reads) => {
       const tokens = new TokenBucket(bank);
       let hedges = 0;

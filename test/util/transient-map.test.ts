@@ -6,7 +6,7 @@ import { TransientMap } from "../../src/util/transient-map.js";
 
 const step = fc.record({ key: fc.nat(300), does: fc.constantFrom("add", "add", "delete", "delete oldest") });
 
-test("it has the same entries in the same order as a Map", () => {
+test("it has the same entries in the same order as a Map", async () => {
   const property = fc.property(fc.array(step, { minLength: 3_000, maxLength: 4_000 }), (steps) => {
     const map = new TransientMap<number, number>();
     const expected = new Map<number, number>();
@@ -27,5 +27,5 @@ test("it has the same entries in the same order as a Map", () => {
     map.clear();
     assert.equal(map.size, 0);
   });
-  fc.assert(property, { numRuns: 20, seed: 1 });
+  await fc.assert(property, { numRuns: 20, seed: 1 });
 });

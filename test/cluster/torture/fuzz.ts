@@ -13,6 +13,7 @@ import { join } from "node:path";
 import { spreadOf } from "../../../bench/shared/spread.js";
 import { computeLayout, isRefusal } from "../../../src/core/ring/layout.js";
 import { layoutSpecOf } from "../../../src/core/ring/ring.js";
+import type { Message } from "../../../src/core/rpc/messages.js";
 import { loadClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
 import { factsOf } from "../../../src/server/start.js";
 import { Handshake, newInstance, type Party } from "../../../src/server/transport/handshake.js";
@@ -21,7 +22,7 @@ import { below, happens, SeededRandom } from "../../../src/util/seeded-random.js
 import { eventually } from "../../eventually.js";
 import { PRODUCTION } from "../../patience.js";
 import { eachOf, ProcessCluster, TYPED_BUCKETS } from "../../process-cluster.js";
-import { FrameGarbage } from "./garbage-frames.js";
+import { drawMessages, FrameGarbage } from "./garbage-frames.js";
 import { HttpGarbage, verdictOn } from "./garbage-http.js";
 import { GoodClient } from "./good-client.js";
 import { closed, introduce, knock, partyOf, shakeHands } from "./hostile-peer.js";
@@ -84,7 +85,8 @@ export async function fuzz(options: FuzzOptions): Promise<FuzzReport> {
   try {
     await cluster.startAll();
     await cluster.kill(HOSTILE);
-    return await new Fuzz(cluster, new Scale(cluster, TARGET, weightFile), options).run();
+    const messages = await drawMessages(options.seed);
+    return await new Fuzz(cluster, new Scale(cluster, TARGET, weightFile), options, messages).run();
   } finally {
     for (const file of [secretFile, weightFile]) rmSync(file, { force: true });
     await cluster.close();
@@ -112,6 +114,7 @@ class Fuzz {
     private readonly cluster: ProcessCluster,
     private readonly scale: Scale,
     private readonly options: FuzzOptions,
+    messages: readonly Message[],
   ) {
     const config = loadClusterFile(cluster.file);
     if (Array.isArray(config)) throw new Error(JSON.stringify(config));
@@ -119,7 +122,7 @@ class Fuzz {
     if (isRefusal(layout)) throw new Error(layout.refusal);
     this.random = new SeededRandom(options.seed);
     this.party = partyOf(HOSTILE, newInstance(this.random), factsOf(config, layout), config.security.secret);
-    this.frameGarbage = new FrameGarbage(this.random.fork("frames"), options.seed, layout.version);
+    this.frameGarbage = new FrameGarbage(this.random.fork("frames"), messages, layout.version);
     this.httpGarbage = new HttpGarbage(this.random.fork("requests"));
   }
 

@@ -26,16 +26,18 @@ const ID_BYTES = 4;
 /** Lengths and counts, up to nearly 2^32. */
 const LIES = [0xffffffff, 0x7fffffff, 0x80000000, 0x01000000, 0xffff, 0];
 
-export class FrameGarbage {
-  private readonly messages: readonly Message[];
+/** The valid messages that garbage is made of. */
+export async function drawMessages(seed: number): Promise<Message[]> {
+  const messages = await fc.sample(anyMessage, { numRuns: MESSAGES, seed });
+  return messages.map(harmless);
+}
 
+export class FrameGarbage {
   constructor(
     private readonly random: Random,
-    seed: number,
+    private readonly messages: readonly Message[],
     private readonly layoutVersion: number,
-  ) {
-    this.messages = fc.sample(anyMessage, { numRuns: MESSAGES, seed }).map(harmless);
-  }
+  ) {}
 
   /** A frame with a correct checksum, as a member sends it. */
   payload(): Uint8Array {

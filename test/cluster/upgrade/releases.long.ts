@@ -82,7 +82,7 @@ describe(`the release ${release.commit}`, { skip: reasonToSkip(release) ?? false
     const old = await moduleOf<typeof codec>(release, "codec.js");
     const { Writer } = await moduleOf<typeof bytes>(release, "bytes.js");
     const { anyMessage } = await moduleOf<{ anyMessage: fc.Arbitrary<Message> }>(release, "any-message.js");
-    for (const message of fc.sample(anyMessage, { numRuns: 2000, seed: 1 })) {
+    for (const message of await fc.sample(anyMessage, { numRuns: 2000, seed: 1 })) {
       const theirs = new Writer();
       const ours = new bytes.Writer();
       old.writeMessage(theirs, message);

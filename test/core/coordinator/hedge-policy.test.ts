@@ -67,8 +67,8 @@ const policy: fc.Arbitrary<HedgePolicy> = fc.oneof(
   }),
 );
 
-test("the text of a policy parses to the same policy", () => {
-  fc.assert(
+test("the text of a policy parses to the same policy", async () => {
+  await fc.assert(
     fc.property(policy, (each) =>
       assert.equal(JSON.stringify(parseHedgePolicy(hedgePolicyText(each))), JSON.stringify(each)),
     ),

@@ -155,10 +155,10 @@ for (const [events, expected] of ANY_TABLE) {
   });
 }
 
-test("the tally agrees with a slow and simple count, after any sequence of answers", () => {
+test("the tally agrees with a slow and simple count, after any sequence of answers", async () => {
   const nodes = ["n1", "n2", "n3", "n4", "n5"];
   const response = fc.tuple(fc.constantFrom(...nodes), fc.nat({ max: 3 }), fc.boolean());
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(response, { maxLength: 12 }), fc.integer({ min: 1, max: 5 }), (responses, needed) => {
       const tally = new ReadTally(lattice, [group(needed, nodes.join(" "))]);
       const newest = new Map<string, number>();

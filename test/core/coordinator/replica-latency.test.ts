@@ -144,8 +144,8 @@ const slowness = [
   fc.integer({ min: 10, max: 300 }),
 ] as const;
 
-test("cancelled calls do not make the estimates hedge more and more", () => {
-  fc.assert(
+test("cancelled calls do not make the estimates hedge more and more", async () => {
+  await fc.assert(
     fc.property(...slowness, (seed, slowShare, slowMs) => {
       const hedged = hedgedShare(seed, slowShare, slowMs, true);
       assert.ok(hedged <= slowShare + 0.03, `${hedged} hedged of ${slowShare} slow`);
@@ -154,8 +154,8 @@ test("cancelled calls do not make the estimates hedge more and more", () => {
   );
 });
 
-test("long stalls do not make the estimates wait for them", () => {
-  fc.assert(
+test("long stalls do not make the estimates wait for them", async () => {
+  await fc.assert(
     fc.property(...slowness, (seed, slowShare, slowMs) => {
       const hedged = hedgedShare(seed, slowShare, slowMs, false);
       assert.ok(hedged >= slowShare - 0.03, `${hedged} hedged of ${slowShare} slow`);

@@ -22,8 +22,8 @@ const owner = (bucket: string, key: string, sort?: string) => ({
 const ada = owner("carts", "ada");
 
 describe("a context's token", () => {
-  test("has the context, and belongs to its key", () => {
-    fc.assert(
+  test("has the context, and belongs to its key", async () => {
+    await fc.assert(
       fc.property(context, (seen) => {
         const token = encodeContextToken(ada, seen);
         assert.deepEqual(decodeContextToken(token), seen);

@@ -30,8 +30,8 @@ joinLaws(
   context,
 );
 
-test("stamps are totally ordered", () => {
-  fc.assert(
+test("stamps are totally ordered", async () => {
+  await fc.assert(
     fc.property(stamp, stamp, (a, b) => {
       assert.equal(Math.sign(compareStamps(a, b)), -Math.sign(compareStamps(b, a)) || 0);
       assert.equal(compareStamps(a, b) === 0, a.timeUs === b.timeUs && a.actor === b.actor);
@@ -40,8 +40,8 @@ test("stamps are totally ordered", () => {
 });
 
 describe("a context", () => {
-  test("that is joined from two covers what either covers, and nothing else", () => {
-    fc.assert(
+  test("that is joined from two covers what either covers, and nothing else", async () => {
+    await fc.assert(
       fc.property(context, context, stamp, (a, b, dot) => {
         assert.equal(covers(joinContexts(a, b), dot), covers(a, dot) || covers(b, dot));
       }),
@@ -62,8 +62,8 @@ describe("a context", () => {
     assert.ok(looks < 200, `${looks} looks`);
   });
 
-  test("includes another when it covers everything that the other covers", () => {
-    fc.assert(
+  test("includes another when it covers everything that the other covers", async () => {
+    await fc.assert(
       fc.property(context, context, (a, b) => {
         assert.equal(includes(a, b), joinContexts(a, b) === a);
         assert.ok(includes(joinContexts(a, b), b));
@@ -71,8 +71,8 @@ describe("a context", () => {
     );
   });
 
-  test("knows its highest stamp", () => {
-    fc.assert(
+  test("knows its highest stamp", async () => {
+    await fc.assert(
       fc.property(context, (seen) => {
         const last = lastStampOf(seen);
         assert.equal(highestTimeUs(seen), last?.timeUs ?? 0);
@@ -87,8 +87,8 @@ describe("a context", () => {
     assert.deepEqual(joinContexts(contextOfDot(at(5)), contextUpTo(at(6))), contextUpTo(at(6)));
   });
 
-  test("is the same after encoding and decoding", () => {
-    fc.assert(fc.property(context, (seen) => assert.deepEqual(decodeContext(encodeContext(seen)), seen)));
+  test("is the same after encoding and decoding", async () => {
+    await fc.assert(fc.property(context, (seen) => assert.deepEqual(decodeContext(encodeContext(seen)), seen)));
   });
 
   test("that no node can have written is refused", () => {

@@ -59,10 +59,10 @@ const STEPS_MAX = 30;
 export function testHistories<State, Facts>(lattice: Lattice<State>, histories: Histories<State, Facts>): void {
   const seed = fc.integer({ min: 0, max: 2 ** 32 - 1 });
   const steps = fc.integer({ min: 1, max: STEPS_MAX });
-  test(`${lattice.name}: ${RUNS} random histories end in the state of a slow model`, () => {
-    fc.assert(
+  test(`${lattice.name}: ${RUNS} random histories end in the state of a slow model`, async () => {
+    await fc.assert(
       fc.property(seed, steps, (seed, steps) => new History(lattice, histories, new SeededRandom(seed)).run(steps)),
-      { numRuns: RUNS, includeErrorInReport: true, examples: histories.failedOnce ?? [] },
+      { numRuns: RUNS, examples: histories.failedOnce ?? [] },
     );
   });
 }

@@ -32,11 +32,10 @@ export interface LatticeArbitraries<State> {
 export type Join<State> = Pick<Lattice<State>, "name" | "bottom" | "merge" | "encode" | "decode"> &
   Partial<Pick<Lattice<State>, "tag">>;
 
-type Law = (name: string, property: fc.IRawProperty<unknown>) => void;
+type Law = <Values>(name: string, property: fc.Property<Values>) => void;
 
 function lawOf(subject: string): Law {
-  return (name, property) =>
-    void test(`${subject}: ${name}`, () => fc.assert(property as fc.IProperty<unknown>, { numRuns: RUNS }));
+  return (name, property) => void test(`${subject}: ${name}`, async () => await fc.assert(property, { numRuns: RUNS }));
 }
 
 /** Tests the laws of a join-semilattice with canonical bytes. */

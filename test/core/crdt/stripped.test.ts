@@ -49,7 +49,7 @@ for (const [name, lattice, ops] of [
   ["siblings", named("siblings"), PLAIN_OPS],
   ["redis", named("redis"), REDIS_OPS],
 ] as const) {
-  test(`a stripped ${name} state has no value, wins over its past, and takes later writes as its original does`, () => {
+  test(`a stripped ${name} state has no value, wins over its past, and takes later writes as its original does`, async () => {
     const { encode, decode, merge, view } = lattice;
     const property = fc.property(histories(lattice, ops), fc.constantFrom(...ops), (states, op) => {
       const original = states.at(-1);
@@ -70,7 +70,7 @@ for (const [name, lattice, ops] of [
       assert.deepEqual(view(lattice.mutate(stripped, change), NOW_MS), view(later, NOW_MS));
       assert.deepEqual(view(merge(later, stripped), NOW_MS), view(later, NOW_MS));
     });
-    fc.assert(property, { numRuns: RUNS, seed: SEED });
+    await fc.assert(property, { numRuns: RUNS, seed: SEED });
   });
 
   test(`a ${name} state with a client's stamp is not stripped`, () => {

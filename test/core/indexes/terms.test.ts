@@ -59,7 +59,7 @@ function term(fields: readonly string[], json: string): Uint8Array | string {
   return typeof tuples === "string" ? tuples : termOf(parseFields(fields), tuples[0] as Tuple);
 }
 
-test("terms order as their values do, field by field, whatever is stored behind them", () => {
+test("terms order as their values do, field by field, whatever is stored behind them", async () => {
   const property = fc.property(directions, pairs, pairs, fc.boolean(), (fields, ours, drawn, isTie) => {
     const theirs = [isTie ? ours[0] : drawn[0], drawn[1]] as const;
     const [a, b] = [ours, theirs].map((pair) => termOf(fields, pair)) as [Buffer, Buffer];
@@ -72,10 +72,10 @@ test("terms order as their values do, field by field, whatever is stored behind 
     if (isLong(ours[at]) && isLong(theirs[at])) return;
     assert.equal(order, compareValues(ours[at], theirs[at]) * (fields[at]?.isDescending ? -1 : 1));
   });
-  fc.assert(property, RUNS);
+  await fc.assert(property, RUNS);
 });
 
-test("the bounds of a query have every value that matches, and others only beside a long text", () => {
+test("the bounds of a query have every value that matches, and others only beside a long text", async () => {
   const maybe = <Value>(drawn: fc.Arbitrary<Value>) => fc.option(drawn, { nil: undefined, freq: 2 });
   const ranges: fc.Arbitrary<IndexQuery> = fc.oneof(
     fc.record({ from: maybe(texts), to: maybe(texts), prefix: maybe(texts) }),
@@ -112,7 +112,7 @@ test("the bounds of a query have every value that matches, and others only besid
       }
     },
   );
-  fc.assert(property, RUNS);
+  await fc.assert(property, RUNS);
   assert.ok(matched > 1000, `only ${matched} values matched`);
 });
 

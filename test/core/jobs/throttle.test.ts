@@ -27,9 +27,9 @@ test("a rest depends on the work done, on waiting clients and on the lag, and ha
   }
 });
 
-test("more load never means less rest", () => {
+test("more load never means less rest", async () => {
   const strain = fc.record({ workedMs: fc.nat(100), lagMs: fc.nat(100), isBusy: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(strain, fc.nat(50), fc.nat(50), (less, work, lag) => {
       const more = { workedMs: less.workedMs + work, lagMs: less.lagMs + lag, isBusy: true };
       const rests = [pauseMs(less, DEFAULT_LIMITS), pauseMs(more, DEFAULT_LIMITS)] as const;

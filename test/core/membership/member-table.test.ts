@@ -83,8 +83,8 @@ function play(all: readonly Deed[]): MemberEntry[] {
   return copies;
 }
 
-test("the refutation of a living member wins at all nodes in the end, after any changes in any order", () => {
-  fc.assert(
+test("the refutation of a living member wins at all nodes in the end, after any changes in any order", async () => {
+  await fc.assert(
     fc.property(deeds, (all) => {
       for (const copy of play(all)) assert.equal(copy.status, "alive");
     }),
@@ -92,8 +92,8 @@ test("the refutation of a living member wins at all nodes in the end, after any 
   );
 });
 
-test("a member's version only rises, and no other node raises it", () => {
-  fc.assert(
+test("a member's version only rises, and no other node raises it", async () => {
+  await fc.assert(
     fc.property(deeds, entry, (all, heard) => {
       const [own] = play(all) as [MemberEntry];
       assert.ok(refuted(own, heard).version > Math.max(own.version, heard.version));

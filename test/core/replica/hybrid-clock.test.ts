@@ -175,13 +175,13 @@ test("a store with a damaged record begins a new incarnation", () => {
   assert.notEqual(bench.hybridClock.actor, actor);
 });
 
-test("no stamp is used twice, over any history of crashes, clock jumps and stamps", () => {
+test("no stamp is used twice, over any history of crashes, clock jumps and stamps", async () => {
   const step = fc.oneof(
     fc.record({ kind: fc.constant("stamp" as const), aboveMs: fc.integer({ min: 0, max: 9000 }) }),
     fc.record({ kind: fc.constant("crash" as const), offsetMs: fc.integer({ min: -100_000, max: 100_000 }) }),
     fc.record({ kind: fc.constant("pass" as const), ms: fc.integer({ min: 0, max: 20_000 }) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
       const bench = new ClockBench().start();
       const last = new Map<bigint, number>();

@@ -74,8 +74,8 @@ function take(bench: Bench, deed: Step): void {
   }
 }
 
-test("the trees are the sums of the stored rows after any sequence of events", () => {
-  fc.assert(
+test("the trees are the sums of the stored rows after any sequence of events", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 120, size: "max" }), (steps) => {
       const bench = new Bench();
       for (const deed of steps) take(bench, deed);
@@ -301,8 +301,8 @@ function recheckAll(bench: Bench, all: readonly Stretch[]): void {
   });
 }
 
-test("while overlapping stretches are computed again, no leaf ever shows only half of its rows", ({ mock }) => {
-  fc.assert(
+test("while overlapping stretches are computed again, no leaf ever shows only half of its rows", async ({ mock }) => {
+  await fc.assert(
     fc.property(stretches, (all) => {
       const bench = filled(60, { ...LIMITS, scanRowsMax: 3 });
       const { scan } = SimStorage.prototype;
@@ -318,9 +318,9 @@ test("while overlapping stretches are computed again, no leaf ever shows only ha
   );
 });
 
-test("once the last damaged row is repaired, no leaf is unknown any more", () => {
+test("once the last damaged row is repaired, no leaf is unknown any more", async () => {
   const damaged = fc.uniqueArray(fc.nat(59), { minLength: 1, maxLength: 8 });
-  fc.assert(
+  await fc.assert(
     fc.property(damaged, fc.boolean(), stretches, fc.nat(8), stretches, (records, isStart, all, events, later) => {
       const bench = filled(60, { ...LIMITS, scanRowsMax: 3 });
       for (const record of records) bench.damage(record);
@@ -353,8 +353,8 @@ test("an unreadable row with a newer one pending is counted once that is durable
   bench.assertTrue();
 });
 
-test("a walk skips unreadable rows, and no readable ones except those between them", () => {
-  fc.assert(
+test("a walk skips unreadable rows, and no readable ones except those between them", async () => {
+  await fc.assert(
     fc.property(fc.uniqueArray(fc.nat(59), { maxLength: 12 }), fc.integer({ min: 1, max: 70 }), (damaged, rowsMax) => {
       const bench = filled();
       const sound = bench.disk
@@ -363,7 +363,7 @@ test("a walk skips unreadable rows, and no readable ones except those between th
       for (const each of damaged) bench.damage(each);
       const seen: string[] = [];
       let gaps = 0;
-      for (let from: Uint8Array | undefined = ALL_RECORDS.from; from !== undefined; ) {
+      for (let from: Uint8Array | undefined = ALL_RECORDS.from; from !== undefined;) {
         const slice = readSlice(bench.storage, from, ALL_RECORDS.to, { rowsMax, bytesMax: 500 });
         seen.push(...slice.entries.map(({ key: storageKey }) => Buffer.from(storageKey).toString("hex")));
         if (slice.gapFrom !== undefined) gaps++;

@@ -35,7 +35,7 @@ const damaged = fc
   .map(([bytes, at, byte, length]) => bytes.map((own, index) => (index === at ? byte : own)).subarray(0, length));
 const encoded = fc.oneof({ weight: 3, arbitrary: sound }, damaged);
 
-test("the shortcut agrees with the decoded join for any two states, sound or not", () => {
+test("the shortcut agrees with the decoded join for any two states, sound or not", async () => {
   let shortcuts = 0;
   const entries = fc.record({ state: encoded, seen: fc.option(stamp, { nil: undefined }) });
   const lattices = fc.constantFrom(REGISTER, CLEARABLE_CELLS, latticeNamed("agreed") as AnyLattice);
@@ -46,7 +46,7 @@ test("the shortcut agrees with the decoded join for any two states, sound or not
     shortcuts++;
     assert.deepEqual(quick, joinDecoded(lattice, present, entry, isFromClient, 5));
   });
-  fc.assert(property, { seed: SEED, numRuns: 10_000, includeErrorInReport: true });
+  await fc.assert(property, { seed: SEED, numRuns: 10_000 });
   assert.ok(shortcuts > 500, `${shortcuts} shortcuts`);
 });
 
@@ -66,11 +66,11 @@ test("the shortcut leaves a write that is not later to the decoded join, and rep
   assert.deepEqual(join(valueAt(3, 1n))?.lost, { timeUs: 2, actor: 2n });
 });
 
-test("a stamp is read as it was written, whichever were read before", () => {
+test("a stamp is read as it was written, whichever were read before", async () => {
   const property = fc.property(stamp, (written) => {
     const writer = new Writer();
     writeStamp(writer, written);
     assert.deepEqual(readStamp(new Reader(writer.finish())), written);
   });
-  fc.assert(property, { seed: SEED });
+  await fc.assert(property, { seed: SEED });
 });

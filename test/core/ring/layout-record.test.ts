@@ -46,8 +46,8 @@ function withMember(id: string, change: Partial<LayoutMember>): LayoutSpec {
 const tokens = fc.bigInt({ min: -(1n << 63n), max: (1n << 63n) - 1n });
 const powers = fc.integer({ min: 0, max: 16 }).map((power) => 2 ** power);
 
-test("a token lies in the range of its partition, and partitions keep the order of tokens", () => {
-  fc.assert(
+test("a token lies in the range of its partition, and partitions keep the order of tokens", async () => {
+  await fc.assert(
     fc.property(powers, tokens, tokens, (partitions, a, b) => {
       const { from, to } = partitionTokens(partitions, partitionOf(partitions, a));
       assert.ok(from <= orderedToken(a) && orderedToken(a) <= to);
@@ -66,8 +66,8 @@ test("the partitions cover the ring without gaps", () => {
   assert.equal(next, 1n << 64n);
 });
 
-test("a row lies in the partition of its token", () => {
-  fc.assert(
+test("a row lies in the partition of its token", async () => {
+  await fc.assert(
     fc.property(powers, tokens, (partitions, token) => {
       const address = { placement: 0, token: orderedToken(token), bucket: "b", key: utf8("k"), sort: utf8("") };
       assert.equal(partitionIn(encodeStorageKey(address), partitions), partitionOf(partitions, token));
@@ -149,9 +149,9 @@ test("the format of a stored layout never changes, so every version can read it"
   assert.equal(stored.toString(), `[1,"d1b068f58d1a5c51f485762af8664d18",1,${form}]`);
 });
 
-test("a stored layout with any bit flipped is refused", () => {
+test("a stored layout with any bit flipped is refused", async () => {
   const bytes = encodeLayout(layoutOf(SPEC));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(bytes.length - 1), fc.nat(7), (at, bit) => {
       const damaged = Uint8Array.from(bytes);
       damaged[at] = (damaged[at] as number) ^ (1 << bit);
@@ -161,9 +161,9 @@ test("a stored layout with any bit flipped is refused", () => {
   );
 });
 
-test("bytes that are no layout are refused", () => {
+test("bytes that are no layout are refused", async () => {
   for (const text of ["", "{}", "[]", "null", "[1]", '[1,1,"",[]]', "[2,1,0,0]"]) {
     assert.throws(() => decodeLayout(utf8(text)), MalformedBytes);
   }
-  fc.assert(fc.property(fc.uint8Array(), (bytes) => assert.throws(() => decodeLayout(bytes), MalformedBytes)));
+  await fc.assert(fc.property(fc.uint8Array(), (bytes) => assert.throws(() => decodeLayout(bytes), MalformedBytes)));
 });

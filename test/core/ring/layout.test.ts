@@ -87,8 +87,8 @@ function replicationsFor(present: readonly LayoutMember[], wanted: number): Repl
   return [Math.min(wanted, present.length), Object.fromEntries(quotas)];
 }
 
-test("every layout has distinct owners, as many racks as possible and the best loads, for any order of the input", () => {
-  fc.assert(
+test("every layout has distinct owners, as many racks as possible and the best loads, for any order of the input", async () => {
+  await fc.assert(
     fc.property(members, fc.integer({ min: 1, max: 4 }), partitionCounts, (present, wanted, partitions) => {
       const placements = replicationsFor(present, wanted).map((replication) => ({ replication }));
       const layout = layoutOf(undefined, { partitions, members: present, placements });
@@ -101,10 +101,10 @@ test("every layout has distinct owners, as many racks as possible and the best l
   );
 });
 
-test("the rules hold after any change of members, and hardly anything moves without need", () => {
+test("the rules hold after any change of members, and hardly anything moves without need", async () => {
   let moved = 0;
   let fewest = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(
       members,
       members,
@@ -132,8 +132,8 @@ test("the rules hold after any change of members, and hardly anything moves with
   assert.ok(moved <= 1.03 * fewest, `${moved} moves instead of ${fewest}`);
 });
 
-test("replication by datacenter follows a member that moves to another datacenter", () => {
-  fc.assert(
+test("replication by datacenter follows a member that moves to another datacenter", async () => {
+  await fc.assert(
     fc.property(members, partitionCounts, fc.nat(), (first, partitions, pick) => {
       const moving = first[pick % first.length] as LayoutMember;
       const second = first.map((member) =>

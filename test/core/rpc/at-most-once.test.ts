@@ -14,9 +14,9 @@ function onceOf(seed: string): AtMostOnce {
   return new AtMostOnce(new SimRandom(seed));
 }
 
-test("only the first copy of each request is executed, in whatever order the copies arrive", () => {
+test("only the first copy of each request is executed, in whatever order the copies arrive", async () => {
   const arrivals = fc.array(fc.nat({ max: 60 }), { maxLength: 200 });
-  fc.assert(
+  await fc.assert(
     fc.property(arrivals, (order) => {
       const caller = onceOf("asker");
       const receiver = onceOf("receiver");
@@ -48,9 +48,9 @@ test("a request from below the window is dropped, because nobody knows whether i
   assert.equal(receiver.open("n1", newest), undefined);
 });
 
-test("the window moves with the highest number, around its end and over gaps", () => {
+test("the window moves with the highest number, around its end and over gaps", async () => {
   const step = fc.integer({ min: 1, max: 2 * WINDOW });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 12 }), (steps) => {
       const receiver = onceOf("receiver");
       let number = 0;

@@ -21,16 +21,16 @@ function decoded(frame: Uint8Array): Message {
   return each;
 }
 
-test("every message is decoded as it was encoded", () => {
-  fc.assert(
+test("every message is decoded as it was encoded", async () => {
+  await fc.assert(
     fc.property(anyMessage, (each) => assert.deepEqual(decoded(encoded(each)), each)),
     { numRuns: 3000 },
   );
 });
 
-test("a mangled message is malformed or another message, and never causes another error", () => {
+test("a mangled message is malformed or another message, and never causes another error", async () => {
   const mangling = fc.tuple(anyMessage, fc.nat(), fc.nat({ max: 255 }), fc.nat());
-  fc.assert(
+  await fc.assert(
     fc.property(mangling, ([each, position, byte, cut]) => {
       const frame = Uint8Array.from(encoded(each));
       frame[position % frame.length] = byte;
@@ -44,7 +44,7 @@ test("a mangled message is malformed or another message, and never causes anothe
   );
 });
 
-test("the messages that are coded by hand have the declared bytes, and are malformed in the same cases", () => {
+test("the messages that are coded by hand have the declared bytes, and are malformed in the same cases", async () => {
   const frequent = anyMessage.filter(({ kind }) => /^(read|merge)(-reply)?$/.test(kind));
   const outcomeOf = (read: () => unknown) => {
     try {
@@ -53,7 +53,7 @@ test("the messages that are coded by hand have the declared bytes, and are malfo
       return (error as Error).name;
     }
   };
-  fc.assert(
+  await fc.assert(
     fc.property(frequent, fc.nat(), fc.nat({ max: 8 }), (each, position, byte) => {
       const { code, fields } = MESSAGES[each.kind];
       const writer = new Writer().u8(code);
@@ -93,8 +93,8 @@ test("an edit of a map with invalid UTF-8, or with two changes of one field, is 
   }
 });
 
-test("the items of a message are those that its declaration names, and a copy with others keeps all else", () => {
-  fc.assert(
+test("the items of a message are those that its declaration names, and a copy with others keeps all else", async () => {
+  await fc.assert(
     fc.property(anyMessage, (each) => {
       const { items } = traitsOf(each);
       if (items === undefined) return assert.deepEqual(itemsOf(each), []);

@@ -2,13 +2,14 @@
  * Gives fields of real messages extreme values, by their declarations. The rest of a message stays as it is, so that it
  * passes the receiver's first checks and reaches the code behind them.
  */
+import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { binary, context, signed, stamp } from "../../../src/core/rpc/codec-fields.js";
 import * as field from "../../../src/core/rpc/fields.js";
 import { MESSAGES, type Message } from "../../../src/core/rpc/messages.js";
 import { Writer } from "../../../src/util/bytes.js";
 import { below, happens, pick, type Random } from "../../../src/util/seeded-random.js";
-import { anyValueOf, contextsOf, randomValues, type SimpleValues } from "./any-message.js";
+import { anyValueOf, contextsOf, KINDS, randomValues, type SimpleValues } from "./any-message.js";
 
 export const U32 = [0, 1, 2 ** 31 - 1, 2 ** 31, 2 ** 32 - 2, 2 ** 32 - 1];
 const U53 = [0, 1, 2 ** 32, 2 ** 52, 2 ** 53 - 2, 2 ** 53 - 1];
@@ -55,7 +56,31 @@ const EXTREMES = new Map<field.AnyField, fc.Arbitrary<unknown>>([
 const extremeValues: SimpleValues = (simple, name) => EXTREMES.get(simple) ?? randomValues(simple, name);
 
 const SAMPLES = 60;
+/** Drawn ahead for each field of each message, because a simulation cannot wait for `fc.sample`. */
 const samples = new Map<field.AnyField, readonly unknown[]>();
+for (const kind of KINDS) await drawSamples(MESSAGES[kind].fields, kind);
+
+async function drawSamples(declared: field.AnyField, name: string): Promise<void> {
+  if (samples.has(declared)) return;
+  samples.set(declared, await fc.sample(anyValueOf(declared, name, extremeValues), { numRuns: SAMPLES, seed: 1 }));
+  for (const [partName, part] of partsOf(declared, name)) await drawSamples(part, partName);
+}
+
+/** The fields within a field that can be changed on their own, with their names. */
+function partsOf({ shape }: field.AnyField, name: string): [string, field.AnyField][] {
+  switch (shape?.is) {
+    case "struct":
+      return Object.entries(shape.fields);
+    case "variant":
+      return Object.values(shape.cases).flatMap((fields) => Object.entries(fields));
+    case "optional":
+    case "checked":
+    case "list":
+      return [[name, shape.of]];
+    default:
+      return [];
+  }
+}
 
 export class Extremes {
   /** Bytes of earlier messages, by the name of their field: a storage key or a state that is valid, but not here. */
@@ -120,9 +145,7 @@ export class Extremes {
   }
 
   private extremeOf(declared: field.AnyField, name: string): unknown {
-    const known = samples.get(declared);
-    const values = known ?? fc.sample(anyValueOf(declared, name, extremeValues), { numRuns: SAMPLES, seed: 1 });
-    samples.set(declared, values);
+    const values = samples.get(declared) ?? assert.fail(`no values were drawn for the field ${name}`);
     return values[below(this.random, values.length)];
   }
 }

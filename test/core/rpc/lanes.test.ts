@@ -40,12 +40,12 @@ describe("the lanes to a peer", () => {
     assert.equal(queue.mayLeave, false);
   });
 
-  test("each lane keeps its order and its limit, and loses only frames without room", () => {
+  test("each lane keeps its order and its limit, and loses only frames without room", async () => {
     const step = fc.oneof(
       fc.record({ lane: fc.constantFrom(...LANES), length: fc.integer({ min: 1, max: 400 }) }),
       fc.record({ takeBytes: fc.integer({ min: 1, max: 900 }) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
         const queue = new LaneQueue(BOUNDS, 8);
         const model: Record<Lane, Uint8Array[]> = { control: [], small: [], bulk: [] };

@@ -54,11 +54,11 @@ test("each item of a large request is checked in a slice, and one with too many 
   assert.throws(() => checkedItem({ nested: many(many({ N: "never read" })) }), /Item size/);
 });
 
-test("sums and order agree with big integers, and nothing is rounded", () => {
+test("sums and order agree with big integers, and nothing is rounded", async () => {
   const units = fc
     .tuple(fc.bigInt(-(10n ** 18n), 10n ** 18n), fc.bigInt(0n, 18n))
     .map(([digits, zeros]) => digits * 10n ** zeros);
-  fc.assert(
+  await fc.assert(
     fc.property(units, units, fc.integer({ min: -130, max: 80 }), (a, b, power) => {
       const number = (count: bigint) => normalNumber(`${count}e${power}`);
       assert.equal(calculate(number(a), "+", number(b)), number(a + b));
@@ -71,9 +71,9 @@ test("sums and order agree with big integers, and nothing is rounded", () => {
   assert.throws(() => calculate(NINES, "+", "0.1"), /38 significant digits/);
 });
 
-test("strings and binaries are ordered by their bytes, and sets and maps have no order of members", () => {
+test("strings and binaries are ordered by their bytes, and sets and maps have no order of members", async () => {
   const word = fc.string({ unit: fc.constantFrom("a", "\0", "\uffff", "😀") });
-  fc.assert(
+  await fc.assert(
     fc.property(word, word, word, (start, a, b) => {
       const [left, right] = [Buffer.from(start + a), Buffer.from(start + b)];
       assert.equal(compareValues({ S: start + a }, { S: start + b }), left.compare(right));

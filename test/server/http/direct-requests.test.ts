@@ -172,9 +172,9 @@ function directCount({ meter }: TestEdge): number {
 
 test("the same requests get the same answers, and leave the same rows and metrics, on both paths", async () => {
   for (const [index, setup] of SETUPS.entries()) {
-    const [requests = []] = fc.sample(fc.array(REQUEST, { minLength: 100, maxLength: 100 }), {
+    const [requests = []] = await fc.sample<Request[]>(fc.array(REQUEST, { minLength: 100, maxLength: 100 }), {
       numRuns: 1,
-      unbiased: true,
+      plugins: [fc.unbiased()],
       seed: (fc.readConfigureGlobal().seed ?? 0) + index,
     });
     const direct = await traceOf(DIRECT_FRAMES, setup, requests);
@@ -190,7 +190,7 @@ test("the same requests get the same answers, and leave the same rows and metric
 });
 
 test("the same holds for cells, and for changes of counters, sets and maps", async () => {
-  const requests = fc.sample(TYPED_REQUEST, { numRuns: 300, unbiased: true });
+  const requests = await fc.sample<Request>(TYPED_REQUEST, { numRuns: 300, plugins: [fc.unbiased()] });
   const direct = await traceOf(DIRECT_FRAMES, [{}, {}], requests);
   assert.deepEqual(direct.trace, (await traceOf(REQUEST_FRAMES, [{}, {}], requests)).trace);
   assert.ok(direct.direct > 10, `${direct.direct} direct answers`);
@@ -269,7 +269,7 @@ test("damaged requests meet no internal error, and leave nothing pending", async
     keyed("DELETE", "/v1/buckets/users/keys64/YWRh?w=2", headers),
   ];
   let framed = await connectWith(DIRECT_FRAMES, edge.server.port);
-  for (const payload of fc.sample(fc.oneof(...requests.map(damaged)), 300)) {
+  for (const payload of await fc.sample(fc.oneof(...requests.map(damaged)), { numRuns: 300 })) {
     framed.socket.on("error", () => {});
     framed.sendPayload(payload);
     const isOpen = await framed.answerTo(framed.send("GET", ADA, [], NO_BODY, 7e8)).then(Boolean, () => false);
@@ -284,12 +284,13 @@ test("damaged requests meet no internal error, and leave nothing pending", async
   await edge.stop();
 });
 
-test("a damaged direct answer is read or found malformed, and never throws", () => {
+test("a damaged direct answer is read or found malformed, and never throws", async () => {
   const replicas = [{ node: "n1", askedMs: 0.25, ms: undefined, role: "late", state: "pending" }];
   const value = { expiresAt: new Date(NOW_MS).toISOString(), contentType: "text/plain", bytes: Buffer.from("Ada") };
   const whole = encodeDirectResponse({ id: 7, status: 200, step: 3, contextToken: Buffer.alloc(22), replicas, value });
   const decoder = new DirectResponseDecoder();
-  const read = fc.sample(damaged(whole), 2000).map((payload) => decoder.decode(payload));
+  const payloads = await fc.sample(damaged(whole), { numRuns: 2000 });
+  const read = payloads.map((payload) => decoder.decode(payload));
   assert.ok(read.includes(undefined));
   assert.deepEqual(decoder.decode(whole)?.replicas, replicas);
 });

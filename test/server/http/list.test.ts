@@ -100,13 +100,13 @@ test("a forged page token is refused even if its checksum is right", async () =>
   assert.equal((await edge.ask("GET", `${LIST}?after=${forged}`)).status, 400);
 });
 
-test("every position can be read from its page token, and no other text is one", () => {
+test("every position can be read from its page token, and no other text is one", async () => {
   const name = fc.stringMatching(/^[A-Za-z0-9_.-]{1,64}$/);
   const keyed = fc
     .string({ unit: "binary", minLength: 1, maxLength: 50 })
     .map((text) => ({ token: orderedToken(tokenOf(utf8(text))), key: utf8(text), sort: utf8(text.slice(1)) }));
   const bare = fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }).map((token) => ({ token, key: NO_BYTES, sort: NO_BYTES }));
-  fc.assert(
+  await fc.assert(
     fc.property(name, fc.oneof(keyed, bare), fc.nat(), fc.integer({ min: 1, max: 255 }), (bucket, place, at, flip) => {
       const text = pageToken(bucket, place);
       const read = readPageToken(bucket, text);

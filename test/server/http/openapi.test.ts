@@ -154,7 +154,7 @@ const changes = fc.oneof(
 
 test("every legal operation is accepted by the description, and by the node", async () => {
   await fc.assert(
-    fc.asyncProperty(changes, async ([bucket, change]) => {
+    fc.property(changes, async ([bucket, change]) => {
       described.checkBody(`post ${KEYS}`, change);
       const sent = { body: JSON.stringify(change), headers: { "content-type": "application/json" } };
       const answer = await edge.ask("POST", `/v1/buckets/${bucket}/keys/${Math.random()}`, sent);
@@ -191,7 +191,7 @@ test("every legal batch is accepted by the description, and by the node", async 
     { requiredKeys: ["reads"] },
   ) as fc.Arbitrary<{ writes?: object[] }>;
   await fc.assert(
-    fc.asyncProperty(batches, async (batch) => {
+    fc.property(batches, async (batch) => {
       const writes = batch.writes?.map((each, index) => ({ ...each, key: `${Math.random()} ${index}` }));
       const body = writes === undefined ? batch : { ...batch, writes };
       described.checkBody("post /v1/batch", body);

@@ -228,7 +228,7 @@ test("a map and the values in it are 32 levels deep at most", () => {
   }
 });
 
-test("any JSON is an operation, or is refused with the place of the mistake", () => {
+test("any JSON is an operation, or is refused with the place of the mistake", async () => {
   const names = fc.constantFrom("add", "remove", "set", "counters", "sets", "maps", "x", "__proto__");
   const { json } = fc.letrec((tie) => ({
     json: fc.oneof(
@@ -239,7 +239,7 @@ test("any JSON is an operation, or is refused with the place of the mistake", ()
     ),
   }));
   const kinds = fc.constantFrom<ChangeKind>("add", "edit-set", "edit-map");
-  fc.assert(
+  await fc.assert(
     fc.property(kinds, json, (kind, body) => {
       const op = catchRefusal(() => opOf(kind, body, "", LIMITS));
       if (op instanceof Problem) assert.match(op.detail, /^[\w[\]".…\\ ]+: ./);

@@ -25,8 +25,8 @@ const cart: fc.Arbitrary<Cart> = fc.record({ ids: fc.uniqueArray(ids), removed: 
   removed: drawn.removed,
 }));
 
-test("merged carts have all lines that no cart has removed, whatever the order, grouping and repetition", () => {
-  fc.assert(
+test("merged carts have all lines that no cart has removed, whatever the order, grouping and repetition", async () => {
+  await fc.assert(
     fc.property(fc.array(cart, { minLength: 1, maxLength: 5 }), (carts) => {
       const whole = merge(carts);
       const removed = new Set(carts.flatMap((each) => each.removed));
@@ -119,14 +119,14 @@ function readCart(cluster: SimCluster, at: string, level: "ONE" | "ALL"): View |
   return outcome.ok ? outcome.view : undefined;
 }
 
-test("with stale contexts and partitions, added lines are in the cart, and removed ones are not", () => {
+test("with stale contexts and partitions, added lines are in the cart, and removed ones are not", async () => {
   const step: fc.Arbitrary<Step> = fc.record({
     client: fc.nat({ max: 3 }),
     node: fc.nat({ max: NODES - 1 }),
     action: fc.constantFrom("read", "add", "add", "add", "remove", "cut", "heal", "wait"),
   });
   let siblingsSeen = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 5, maxLength: 25 }), (steps) => {
       const cluster = new SimCluster({ seed: "carts", nodes: NODES, bucket: { type: "siblings" } });
       cluster.startAll();

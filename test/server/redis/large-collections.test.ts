@@ -32,7 +32,7 @@ function edit({ entries }: Value, [name, text]: readonly [string, string | null]
   else entries.set(name, text);
 }
 
-test("edits of an agreed collection in its JSON give the entries and the bytes of edits of the parsed one", () => {
+test("edits of an agreed collection in its JSON give the entries and the bytes of edits of the parsed one", async () => {
   for (const [type, texts] of [
     ["hash", ODD_NAMES],
     ["set", [""]],
@@ -53,7 +53,7 @@ test("edits of an agreed collection in its JSON give the entries and the bytes o
       for (const name of [...ODD_NAMES, "new", "\xfe"]) assert.equal(lazy.entries.get(name), parsed.entries.get(name));
       assert.deepEqual(Buffer.from(editedJsonOf(lazy).value), Buffer.from(jsonOf(parsed).value));
     });
-    fc.assert(property, { seed: SEED, numRuns: 40, includeErrorInReport: true });
+    await fc.assert(property, { seed: SEED, numRuns: 40 });
   }
 });
 
@@ -81,7 +81,7 @@ function decodedWhole(value: Value | undefined): Value | undefined {
   return value && { ...value, entries: new Map(value.entries) };
 }
 
-test("an index that is made from that of an earlier value finds what a parser finds, also in broken JSON", () => {
+test("an index that is made from that of an earlier value finds what a parser finds, also in broken JSON", async () => {
   const splice = fc.tuple(fc.nat(3000), fc.nat(30), fc.constantFrom("", '"', "],[", ',["new","1"]', "\\", "\xff"));
   const change = fc.tuple(fc.array(editOf(ODD_NAMES), { maxLength: 3 }), fc.option(splice, { freq: 2 }));
   const property = fc.property(fc.array(change, { maxLength: 8 }), (changes) => {
@@ -100,7 +100,7 @@ test("an index that is made from that of an earlier value finds what a parser fi
       if (damage === null) assert.ok(!(found?.entries instanceof Map));
     }
   });
-  fc.assert(property, { seed: SEED, numRuns: 60, includeErrorInReport: true });
+  await fc.assert(property, { seed: SEED, numRuns: 60 });
 });
 
 test("values of one index share their ranking, and the edits of one do not reach the others", () => {
@@ -113,7 +113,7 @@ test("values of one index share their ranking, and the edits of one do not reach
   assert.deepEqual(rankingOf(other.entries).at(0), lowest);
 });
 
-test("ranks and ranges between edits are those of the fully sorted set", () => {
+test("ranks and ranges between edits are those of the fully sorted set", async () => {
   const rank = fc.integer({ min: -140, max: 140 }).map(String);
   const score = fc.tuple(fc.constantFrom("", "("), fc.constantFrom(...SCORES)).map((parts) => parts.join(""));
   const range = fc.oneof(
@@ -139,7 +139,7 @@ test("ranks and ranges between edits are those of the fully sorted set", () => {
       assert.deepEqual(inRange(ranking, { by, min, max }, page), expected.slice(1, 6));
     }
   });
-  fc.assert(property, { seed: SEED, numRuns: 60, includeErrorInReport: true });
+  await fc.assert(property, { seed: SEED, numRuns: 60 });
 });
 
 test("work that has used up its time slice goes on in a later turn of the event loop", async (context) => {
@@ -208,7 +208,7 @@ const SCANNED = Array.from({ length: 600 }, (_, index) => `member ${index}`).con
 async function pagesOf(client: RawClient, words: readonly string[], between = async (_page: string[]) => {}) {
   const [command = "", key = "", ...options] = words;
   const pages: string[][] = [];
-  for (let cursor = 0; pages.length === 0 || cursor !== 0; ) {
+  for (let cursor = 0; pages.length === 0 || cursor !== 0;) {
     const [next, page] = (await client.ask([command, key, String(cursor), ...options])) as [string, string[]];
     cursor = Number(next);
     pages.push(page);

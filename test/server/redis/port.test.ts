@@ -13,7 +13,7 @@ import { Deadline, eventually } from "../../eventually.js";
 import { SEED } from "../../seed.js";
 import { encoded, folderFor, nodeFor, RawClient } from "./harness.js";
 
-test("requests are the same however their bytes are cut, and one that is too large is dropped alone", () => {
+test("requests are the same however their bytes are cut, and one that is too large is dropped alone", async () => {
   const word = fc.string({ unit: fc.constantFrom("a", "\r", "\n", "$", "*", "\xff"), maxLength: 40, size: "max" });
   const requests = fc.array(fc.array(word, { minLength: 1, maxLength: 4 }), { maxLength: 5 });
   const property = fc.property(requests, fc.integer({ min: 1, max: 50 }), (sent, step) => {
@@ -30,7 +30,7 @@ test("requests are the same however their bytes are cut, and one that is too lar
       sent.map((words) => (fits(words) ? words : [])),
     );
   });
-  fc.assert(property, { seed: SEED });
+  await fc.assert(property, { seed: SEED });
 });
 
 test("the port of a node of its own", async (context) => {

@@ -44,7 +44,7 @@ const anyStep: fc.Arbitrary<Step> = fc.oneof(
 
 /** Throws with the shortest failing history when a storage and the model differ. */
 export async function randomHistories(make: () => Harness, count: number): Promise<void> {
-  const property = fc.asyncProperty(fc.array(anyStep, { maxLength: 60, size: "max" }), async (steps) => {
+  const property = fc.property(fc.array(anyStep, { maxLength: 60, size: "max" }), async (steps) => {
     const harness = make();
     const model = new Model();
     try {

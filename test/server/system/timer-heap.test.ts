@@ -4,9 +4,9 @@ import { test } from "node:test";
 import * as fc from "fast-check";
 import { type Timer, TimerHeap } from "../../../src/server/system/timer-heap.js";
 
-test("timers come by their time and then by their age, whichever were removed, and however often", () => {
+test("timers come by their time and then by their age, whichever were removed, and however often", async () => {
   const step = fc.record({ dueMs: fc.nat(20), removed: fc.option(fc.nat(), { freq: 2 }) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200, size: "max" }), (steps) => {
       const heap = new TimerHeap();
       const added: Timer[] = [];

@@ -220,10 +220,10 @@ describe("a handshake among strangers", () => {
     }
   });
 
-  test("with a secret any changed bit in any message after the hello is found", () => {
+  test("with a secret any changed bit in any message after the hello is found", async () => {
     const one = party("n1", { secret: SECRET });
     const two = party("n2", { secret: SECRET });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 2, max: 5 }), fc.nat(), fc.integer({ min: 1, max: 255 }), (which, place, flip) => {
         const { dialler, acceptor } = talk(one, two, "n2", (message, index) => {
           if (index !== which) return message;

@@ -19,8 +19,8 @@ const STREAM: ReadonlyArray<readonly [text: string, response: HttpResponse]> = [
   ["HTTP/1.1 404 No\r\nContent-Length: 0\r\nConnection: close\r\n\r\n", { status: 404, isLast: true, text: "" }],
 ];
 
-test("responses are read one after the other, however their bytes are split", () => {
-  fc.assert(
+test("responses are read one after the other, however their bytes are split", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: 1, max: 60 }), { minLength: 1 }), (lengths) => {
       const reader = new ResponseReader();
       for (const [text, response] of STREAM) {

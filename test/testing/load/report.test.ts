@@ -20,9 +20,9 @@ function isNear(told: number | undefined, exact: number | undefined): boolean {
   return ratio <= HISTOGRAM_ERROR * 1.000_001 && ratio >= 1 / HISTOGRAM_ERROR / 1.000_001;
 }
 
-test("every reported quantile is within the allowed error of the exact one", () => {
+test("every reported quantile is within the allowed error of the exact one", async () => {
   assert.ok(HISTOGRAM_ERROR < 1.006);
-  fc.assert(
+  await fc.assert(
     fc.property(durations, fc.double({ min: 0.01, max: 0.999, noNaN: true }), (values, share) => {
       const sorted = values.toSorted((a, b) => a - b);
       const rank = Math.ceil(share * sorted.length - 1e-9);
@@ -33,8 +33,8 @@ test("every reported quantile is within the allowed error of the exact one", () 
   );
 });
 
-test("the sum of two histograms is the histogram of all samples", () => {
-  fc.assert(
+test("the sum of two histograms is the histogram of all samples", async () => {
+  await fc.assert(
     fc.property(durations, durations, (one, other) => {
       const both = merged([histogramOf(one).toCounts(), histogramOf(other).toCounts()]);
       assert.deepEqual(both.toCounts(), histogramOf([...one, ...other]).toCounts());

@@ -119,7 +119,7 @@ describe("increments of one counter in a batch", () => {
   });
 });
 
-test("every item is in exactly one write, there are as few writes as possible, and sums are exact", () => {
+test("every item is in exactly one write, there are as few writes as possible, and sums are exact", async () => {
   const amount = fc.oneof(fc.integer({ min: -5, max: 5 }), fc.constantFrom(LARGE, -LARGE));
   const more = fc.constantFrom<Partial<WriteRequest>>(
     {},
@@ -134,7 +134,7 @@ test("every item is in exactly one write, there are as few writes as possible, a
     { sort: utf8("y") },
   );
   const write = fc.tuple(amount, fc.constantFrom("x", "y"), more).map((args) => adding(...args));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(write, { maxLength: 30 }), fc.boolean(), (writes, isShared) => {
       const keys = new Map<string, Uint8Array>();
       const shared = ({ key, ...rest }: WriteRequest) => {

@@ -193,7 +193,7 @@ test("a large batch begins over several turns, with the same outcomes", () => {
   assert.ok(mixed.writes.every(({ ok }) => ok));
 });
 
-test("a batch finds the same as single reads, after any writes, and whichever owners missed them", () => {
+test("a batch finds the same as single reads, after any writes, and whichever owners missed them", async () => {
   const nodes = ["n1", "n2", "n3"];
   const step = fc.record({
     at: fc.constantFrom(...nodes),
@@ -203,7 +203,7 @@ test("a batch finds the same as single reads, after any writes, and whichever ow
       selector: ([key]) => key,
     }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 6 }), fc.nat(), (steps, seed) => {
       const cluster = clusterOf({ seed });
       const model = new Map<string, string>();

@@ -234,8 +234,8 @@ test("a message is cancelled once, when none of its answers is wanted any more",
   assert.equal(sent[0]?.recalled, 1);
 });
 
-test("every caller gets exactly one reply, whatever the replies leave out", () => {
-  fc.assert(
+test("every caller gets exactly one reply, whatever the replies leave out", async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(fc.constantFrom("n1", "n2"), fc.nat({ max: 9 }))),
       fc.func(fc.nat({ max: 3 })),

@@ -281,14 +281,14 @@ test("the list is bounded, the newest first, and blind writes do not push the ot
   assert.deepEqual(keys, ["key 1", "key 0"]);
 });
 
-test("in any history without faults, exactly the values that were replaced unread are counted", () => {
+test("in any history without faults, exactly the values that were replaced unread are counted", async () => {
   const step = fc.record({
     client: fc.nat({ max: 2 }),
     node: fc.constantFrom("n1", "n2", "n3"),
     action: fc.constantFrom("read", "aware", "aware", "blind", "delete"),
   });
   const history = fc.array(step, { maxLength: 15 });
-  fc.assert(
+  await fc.assert(
     fc.property(history, (steps) => {
       const cluster = clusterOf();
       const expected = { stale: 0, blind: 0, beaten: 0 };

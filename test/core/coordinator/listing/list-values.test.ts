@@ -165,7 +165,7 @@ const BUCKETS = [
 ];
 
 for (const [index, bucket] of BUCKETS.entries()) {
-  test(`a walk gives what a listing and a read of each key give: ${JSON.stringify(bucket)}`, () => {
+  test(`a walk gives what a listing and a read of each key give: ${JSON.stringify(bucket)}`, async () => {
     const property = fc.property(RUN, ({ seenByAll, missedByOne, at, keysMax, prefix, changesLayout }) => {
       const limits = { scanRowsMax: 16, batchAnswerBytesMax: 3 * LARGE_BYTES };
       const cluster = clusterOf({ nodes: 4, spares: 1, bucket, limits });
@@ -189,7 +189,7 @@ for (const [index, bucket] of BUCKETS.entries()) {
       }
       assert.deepEqual(walked.map(comparable), listAndRead(cluster, "n2", prefix).map(comparable));
     });
-    fc.assert(property, { numRuns: 5, seed: SEED + index, endOnFailure: true });
+    await fc.assert(property, { numRuns: 5, seed: SEED + index, endOnFailure: true });
   });
 }
 

@@ -323,9 +323,9 @@ test("no turn of a listing reads more rows than one scan may, even if one node o
   assert.ok(outcome.ok && outcome.keys.length === keys.length);
 });
 
-test("keys that exist the whole time are listed once each, while others are written and deleted", () => {
+test("keys that exist the whole time are listed once each, while others are written and deleted", async () => {
   const value = { kind: "put", contentType: "", value: utf8("y"), expiresAtMs: undefined } as const;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(), fc.integer({ min: 1, max: 30 }), fc.array(fc.nat({ max: 99 })), (seed, keysMax, changed) => {
       const cluster = clusterOf({ seed, partitions: 8, limits: { scanRowsMax: 16 } });
       const steady = keysNamed(50, "steady");
@@ -346,14 +346,14 @@ test("keys that exist the whole time are listed once each, while others are writ
   );
 });
 
-test("a listing equals that of a simple model, after any writes and deletes, and whichever owners missed them", () => {
+test("a listing equals that of a simple model, after any writes and deletes, and whichever owners missed them", async () => {
   const nodes = ["n1", "n2", "n3"];
   const step = fc.record({
     without: fc.option(fc.constantFrom("n2", "n3"), { nil: undefined }),
     puts: fc.uniqueArray(fc.nat({ max: 40 }), { maxLength: 15 }),
     deletes: fc.uniqueArray(fc.nat({ max: 40 }), { maxLength: 15 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 6 }), fc.nat(), fc.integer({ min: 1, max: 20 }), (steps, seed, keysMax) => {
       const cluster = clusterOf({ seed, partitions: 4, limits: { scanRowsMax: 16 } });
       const model = new Set<string>();

@@ -49,13 +49,13 @@ test("pages are joined cell by cell and cut where the shortest ends", () => {
   }
 });
 
-test("for any pages, nothing after the cut is listed, nothing before it is missing, and all keys are in order", () => {
+test("for any pages, nothing after the cut is listed, nothing before it is missing, and all keys are in order", async () => {
   const digests = fc.dictionary(fc.constantFrom(..."abcdefgh"), fc.constantFrom("1", "2"));
   const pages = fc.array(fc.tuple(digests, fc.option(fc.constantFrom(..."bcdefgh"), { nil: undefined })), {
     minLength: 1,
     maxLength: 4,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(pages, (each) => {
       const cut = each.flatMap(([, next]) => next ?? []).sort()[0] ?? "z";
       const listed = each.map(([held, next]) => {

@@ -353,9 +353,9 @@ function slowModel(cluster: SimCluster): Map<string, Register> {
   return new Map(cells.map(({ sort, state }) => [Buffer.from(sort).toString(), state]));
 }
 
-test("a range at ALL returns the same as a slow merge of all disks, whatever the owners differ in", () => {
+test("a range at ALL returns the same as a slow merge of all disks, whatever the owners differ in", async () => {
   const numbers = fc.record({ seed: fc.nat(), steps: fc.nat({ max: 40 }), cellsMax: fc.integer({ min: 1, max: 12 }) });
-  fc.assert(
+  await fc.assert(
     fc.property(numbers, ({ seed, steps, cellsMax }) => {
       const cluster = clusterOf({ seed, limits: { rangeBytesMax: 150 } });
       const random = new SeededRandom(seed);

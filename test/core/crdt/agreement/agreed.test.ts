@@ -69,8 +69,8 @@ test("slots, bars and names of transactions are decoded as they were, and keep a
   }
 });
 
-test("every state of an agreed register is decoded as it was", () => {
-  fc.assert(
+test("every state of an agreed register is decoded as it was", async () => {
+  await fc.assert(
     fc.property(fc.array(known, { maxLength: 3 }), fc.nat(), (changes, fence) => {
       const written = { ...LOCK, fence, known: KnownChanges.of(...changes) };
       assert.deepEqual(agreed.decode(agreed.encode(written)), written);

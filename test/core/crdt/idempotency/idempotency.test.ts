@@ -264,8 +264,8 @@ function lawsHold<State>(lattice: LatticeWithIds<State>, op: (random: Random) =>
   const bytes = (state: State) => (state === bottom ? new Uint8Array(0) : encode(state));
   const same = (a: State, b: State) => compareBytes(bytes(a), bytes(b)) === 0;
   const seeds = fc.integer({ min: 0, max: 2 ** 31 });
-  test(`${lattice.name} with ids: the states of one history obey the laws of a join and have canonical bytes`, () => {
-    fc.assert(
+  test(`${lattice.name} with ids: the states of one history obey the laws of a join and have canonical bytes`, async () => {
+    await fc.assert(
       fc.property(seeds, fc.nat(), fc.nat(), fc.nat(), (seed, i, j, k) => {
         const states = statesOf(lattice, seed, op);
         const [a, b, c] = [i, j, k].map((index) => states[index % states.length] as State) as [State, State, State];
@@ -490,9 +490,9 @@ test("ids are forgotten when they are old, or when there are too many", () => {
   assert.equal(counters.mutate(forgotten, changeOf(add(1), at(9), "5")), forgotten);
 });
 
-test("owners that have forgotten ids merge with owners that have not, whatever changed in the meantime", () => {
+test("owners that have forgotten ids merge with owners that have not, whatever changed in the meantime", async () => {
   const random = fc.integer({ min: 0, max: 2 ** 31 });
-  fc.assert(
+  await fc.assert(
     fc.property(random, random, (seed, later) => {
       const states = statesOf(counters, seed, (random) =>
         happens(random, 0.15) ? DELETE : add(between(random, -3, 5)),

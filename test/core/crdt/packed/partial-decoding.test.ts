@@ -206,7 +206,7 @@ for (const subject of SUBJECTS.filter(({ lattice }) => lattice.name !== "redis")
   const before = grown(subject);
   const ops = fc.array(fc.constantFrom(...subject.changes), { minLength: 2, maxLength: 6 });
 
-  test(`${subject.name}: changes that are made together give the bytes of one after the other`, () => {
+  test(`${subject.name}: changes that are made together give the bytes of one after the other`, async () => {
     const size = packed.entriesSize?.(before) ?? 0;
     const property = fc.property(ops, fc.boolean(), fc.nat(150), (all, hasIds, spareBytes) => {
       const limits = { ...DEFAULT_LIMITS, stateBytesMax: size + spareBytes };
@@ -225,10 +225,10 @@ for (const subject of SUBJECTS.filter(({ lattice }) => lattice.name !== "redis")
       assert.ok("after" in together && equalBytes(together.after.bytes, whole.encode(state)));
       assert.deepEqual(together.seen, whole.seenBy(state, changes.at(-1) as StampedChange));
     });
-    fc.assert(property, { seed: SEED, numRuns: 100, includeErrorInReport: true });
+    await fc.assert(property, { seed: SEED, numRuns: 100 });
   });
 
-  test(`${subject.name}: changes with ids that two replicas have made merge without decoding the whole state`, (context) => {
+  test(`${subject.name}: changes with ids that two replicas have made merge without decoding the whole state`, async (context) => {
     const madeAt = (actor: bigint, all: readonly Op[], skipped: number) =>
       all.reduce((state, op, index) => {
         const change = {
@@ -243,7 +243,7 @@ for (const subject of SUBJECTS.filter(({ lattice }) => lattice.name !== "redis")
       const merged = packed.merge(packed.decode(whole.encode(ours)), packed.decode(whole.encode(theirs)));
       assert.ok(equalBytes(packed.encode(merged), whole.encode(whole.merge(ours, theirs))));
     });
-    fc.assert(property, { seed: SEED, numRuns: 40, includeErrorInReport: true });
+    await fc.assert(property, { seed: SEED, numRuns: 40 });
     assert.ok(largestDecoded() < whole.encode(before).length / 2, `${largestDecoded()} bytes`);
   });
 }
@@ -271,7 +271,7 @@ for (const subject of SUBJECTS) {
     assert.ok(largestDecoded() < bytes.length / 4, `${largestDecoded()} of ${bytes.length} bytes`);
   });
 
-  test(`${name}: three owners that change and merge at random get the bytes of whole decoding`, () => {
+  test(`${name}: three owners that change and merge at random get the bytes of whole decoding`, async () => {
     const change = fc.record({
       op: fc.constantFrom(...changes, ...changes.slice(0, 6), ...subject.grow),
       /** The owner from which the client has read its context. */
@@ -297,10 +297,10 @@ for (const subject of SUBJECTS) {
         states[owner] = lattice.mutate(own, made);
       }
     });
-    fc.assert(property, { seed: SEED, numRuns: 25, includeErrorInReport: true });
+    await fc.assert(property, { seed: SEED, numRuns: 25 });
   });
 
-  test(`${name}: an index that reuses an earlier one is the same as a new one, and refuses the same bytes`, () => {
+  test(`${name}: an index that reuses an earlier one is the same as a new one, and refuses the same bytes`, async () => {
     const packed = alwaysPacked(lattice);
     const step = fc.record({
       op: fc.constantFrom(...changes, ...changes.slice(0, 6)),
@@ -324,7 +324,7 @@ for (const subject of SUBJECTS) {
         earlier = packed.decodeLike?.(after, earlier);
       }
     });
-    fc.assert(property, { seed: SEED, numRuns: 60, includeErrorInReport: true });
+    await fc.assert(property, { seed: SEED, numRuns: 60 });
   });
 
   test(`${name}: the index after a small change skims few entries`, (context) => {
@@ -337,7 +337,7 @@ for (const subject of SUBJECTS) {
     assert.equal(size, stored.entriesSize?.(stored.decode(after)));
   });
 
-  test(`${name}: damaged bytes are refused exactly if whole decoding refuses them`, () => {
+  test(`${name}: damaged bytes are refused exactly if whole decoding refuses them`, async () => {
     const packed = alwaysPacked(lattice);
     const few = subject.changes.slice(0, 6).concat(subject.grow.slice(2, 3));
     const small = lattice.encode(
@@ -363,7 +363,7 @@ for (const subject of SUBJECTS) {
       for (const [position, value] of all) broken[position] = value;
       assert.equal(accepts(packed, broken), accepts(lattice, broken));
     });
-    fc.assert(property, { seed: SEED, numRuns: 2000, includeErrorInReport: true });
+    await fc.assert(property, { seed: SEED, numRuns: 2000 });
   });
 }
 

@@ -135,7 +135,7 @@ test("a large collection stays in its bytes beside a large hidden life", (contex
   assert.equal(mock.callCount(), 0);
 });
 
-test("keys that keep expiring have the same bytes and values, whether they are decoded in parts or whole", () => {
+test("keys that keep expiring have the same bytes and values, whether they are decoded in parts or whole", async () => {
   const name = fc.constantFrom("a", "b", "c", "d", "e", "f");
   const score = name.map((member): Edit => ({ kind: "add", type: "zset", name: member, by: "2" }));
   const field = fc.oneof(
@@ -161,5 +161,5 @@ test("keys that keep expiring have the same bytes and values, whether they are d
       owners[owner] = chance === 0 ? merge(after, other) : after;
     }
   });
-  fc.assert(property, { seed: SEED, numRuns: 12 });
+  await fc.assert(property, { seed: SEED, numRuns: 12 });
 });

@@ -65,10 +65,11 @@ const op: fc.Arbitrary<Op> = fc.oneof(
  * All states of three owners that edit a key and hear of each other at random. No stamp comes twice, as in a cluster: states
  * of different histories cannot meet.
  */
-function history(seed: number): RedisState[] {
+async function history(seed: number): Promise<RedisState[]> {
   const step = fc.tuple(fc.nat(2), fc.oneof({ weight: 2, arbitrary: op }, fc.nat(2)));
   const owners = [bottom, bottom, bottom];
-  return fc.sample(step, { seed, numRuns: 40 }).map(([owner, what], index) => {
+  const steps = await fc.sample(step, { seed, numRuns: 40 });
+  return steps.map(([owner, what], index) => {
     const own = owners[owner] as RedisState;
     const nowMs = index + 1;
     const actor = BigInt(3 * seed + owner);
@@ -79,7 +80,7 @@ function history(seed: number): RedisState[] {
 }
 
 /** The histories have different owners, so their states are concurrent. */
-const STATES = [bottom, ...[0, 1, 2].flatMap((index) => history(SEED + index))];
+const STATES = [bottom, ...(await Promise.all([0, 1, 2].map((index) => history(SEED + index)))).flat()];
 const state = fc.constantFrom(...STATES);
 
 latticeLaws(redis, { state, op, stamp, context });
@@ -97,7 +98,7 @@ test("GETEX answers the string that gets its expiry, and a large one only once",
   assert.deepEqual(shown(5, edit(bottom, 1, 1, sadd("a"), getex)), [{ a: "" }]);
 });
 
-test("one edit after the other, at any owner, gives the value and the answers of a single copy", () => {
+test("one edit after the other, at any owner, gives the value and the answers of a single copy", async () => {
   const steps = fc.array(fc.tuple(fc.integer({ min: 1, max: 3 }), edits), { maxLength: 25, size: "max" });
   const property = fc.property(steps, (all) => {
     const single: Editable = { value: undefined };
@@ -112,7 +113,7 @@ test("one edit after the other, at any owner, gives the value and the answers of
       assert.deepEqual(valueAt(merged, nowMs), single.value);
     }
   });
-  fc.assert(property, { numRuns: RUNS });
+  await fc.assert(property, { numRuns: RUNS });
 });
 
 test("a SET or DEL wins over concurrent edits of the value that it replaces, however late they are", () => {
@@ -212,7 +213,7 @@ test("what a key shows can be put again, as an import does, and other JSON is re
   }
 });
 
-test("a changed byte gives a state that can be shown, or is noticed", () => {
+test("a changed byte gives a state that can be shown, or is noticed", async () => {
   const property = fc.property(state, fc.nat(), fc.nat(255), (each, index, byte) => {
     fc.pre(each !== bottom);
     const bytes = Uint8Array.from(redis.encode(each));
@@ -223,7 +224,7 @@ test("a changed byte gives a state that can be shown, or is noticed", () => {
       assert.ok(error instanceof MalformedBytes, String(error));
     }
   });
-  fc.assert(property, { numRuns: 5 * RUNS });
+  await fc.assert(property, { numRuns: 5 * RUNS });
 });
 
 test("the stored form never changes", () => {

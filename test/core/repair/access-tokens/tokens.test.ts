@@ -31,8 +31,8 @@ function tableOf(changes: readonly (readonly [string, string])[]): TokenTable {
   return table;
 }
 
-test("tables are equal in whatever order they are merged, and a revoked token never comes back", () => {
-  fc.assert(
+test("tables are equal in whatever order they are merged, and a revoked token never comes back", async () => {
+  await fc.assert(
     fc.property(steps, steps, steps, (one, two, three) => {
       const a = tableOf(one);
       const b = tableOf(two);
