@@ -4,12 +4,8 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { type TestContext, test } from "node:test";
 import { inspect } from "node:util";
 import { context as contexts, type MeterProvider, metrics, SpanKind, SpanStatusCode, trace } from "@opentelemetry/api";
-import {
-  InMemorySpanExporter,
-  NodeTracerProvider,
-  type ReadableSpan,
-  SimpleSpanProcessor,
-} from "@opentelemetry/sdk-trace-node";
+import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
+import { InMemorySpanExporter, type ReadableSpan, SimpleSpanProcessor, TracerProvider } from "@opentelemetry/sdk-trace";
 import { isTraced } from "../../src/client/tracing/channels.js";
 import { type TracedCall, type TracingOptions, traceCalls } from "../../src/client/tracing/opentelemetry.js";
 import { eventually } from "../eventually.js";
@@ -25,7 +21,8 @@ async function traced(context: TestContext, options?: TracingOptions) {
   await db.describeBucket("users");
   const stop = traceCalls(options);
   const exporter = new InMemorySpanExporter();
-  new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register({ propagator: null });
+  contexts.setGlobalContextManager(new AsyncLocalStorageContextManager());
+  trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] }));
   context.after(async () => {
     await db.close();
     stop();
