@@ -8,11 +8,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
 const dependencies = {
-  '@codemirror/view': '^6.38.0',
-  '@hocuspocus/provider': '^3.4.4',
+  '@codemirror/view': '^6.45.0',
+  '@hocuspocus/provider': '^4.11.0',
   codemirror: '^6.0.2',
-  esbuild: '^0.25.0',
-  'y-codemirror.next': '^0.3.5',
+  esbuild: '^0.28.2',
+  'y-codemirror.next': '^0.3.6',
   'y-protocols': '^1.0.7',
   yjs: '^13.6.33',
 }

@@ -40,7 +40,7 @@ function isOwn({ host, origin = `http://${host}` }) {
 }
 
 async function onConnect({ requestHeaders }) {
-  if (!isOwn(requestHeaders)) throw new Error('a page of another origin')
+  if (!isOwn(Object.fromEntries(requestHeaders))) throw new Error('a page of another origin')
 }
 
 /** Serves the page and its buttons. A rejection without an error tells Hocuspocus that the request is answered. */

@@ -11,6 +11,7 @@ import type {
   Document,
   Extension,
   onConfigurePayload,
+  onDisconnectPayload,
   onLoadDocumentPayload,
 } from "@hocuspocus/server";
 import type * as Y from "yjs";
@@ -42,12 +43,21 @@ const FROM_STORE_4 = { source: "local", skipStoreHooks: true };
 /** The `socketId` with which a direct connection calls hooks. */
 const DIRECT = "server";
 
+interface OpenDocument {
+  readonly binding: Binding;
+  readonly presence: Presence;
+  /** The size of the messages that Hocuspocus 4 holds back behind updates that are being stored. */
+  queuedBytes: number;
+  /** Why its changes will never be stored. */
+  failure?: unknown;
+}
+
 export class Murmur implements Extension {
   readonly extensionName = "Murmur";
   /** The store, for reading, writing and deleting documents beside the server. */
   readonly store: YjsStore;
   /** The open documents. They are not kept by name, because a name may be loaded again while it is still being unloaded. */
-  private readonly open = new WeakMap<Document, { readonly binding: Binding; readonly presence: Presence }>();
+  private readonly open = new WeakMap<Document, OpenDocument>();
   private readonly onError: (error: Error, name: string) => void;
   private isVersion3 = true;
   private hasWarnedOfFilter = false;
@@ -100,7 +110,7 @@ export class Murmur implements Extension {
       onFiltered: () => this.warnOfFilter(),
     });
     await retryInOutage(() => presence.start(), goesOn);
-    this.open.set(document, { binding, presence });
+    this.open.set(document, { binding, presence, queuedBytes: 0 });
   }
 
   /** Everything is being stored already. Direct connections wait for this hook. */
@@ -111,13 +121,28 @@ export class Murmur implements Extension {
     readonly document: Document;
     readonly socketId?: string;
   }): Promise<void> {
+    const open = this.open.get(document);
+    if (open === undefined) return;
     try {
-      await this.open.get(document)?.binding.stored();
+      await open.binding.stored();
     } catch (cause) {
+      open.failure = cause;
       // The client is closed, and `onError` was told. Only a direct connection has a caller who gets the error. For others
       // Hocuspocus 3 makes an unhandled rejection of it, unless it has no message: then it only skips the later hooks.
       throw this.isVersion3 && socketId !== DIRECT ? new Error("", { cause }) : cause;
     }
+  }
+
+  /**
+   * Hocuspocus 4 only logs the errors of `onStoreDocument`. The caller of a direct connection gets them from this hook,
+   * which runs if no other connection has the document open.
+   */
+  async onDisconnect({ document, socketId, instance }: onDisconnectPayload): Promise<void> {
+    const failure = this.open.get(document)?.failure;
+    if (socketId !== DIRECT || failure === undefined) return;
+    // The error keeps Hocuspocus from doing so.
+    await instance.unloadDocument(document);
+    throw failure;
   }
 
   /** What a closed client has not stored will never be stored. To keep the document for it would hold up the server's shutdown. */
@@ -138,17 +163,44 @@ export class Murmur implements Extension {
   private async onSync(sync: Pick<beforeSyncPayload, "document" | "connection" | "type" | "payload">): Promise<void> {
     const { document, connection, type, payload } = sync;
     if (!WITH_UPDATE.includes(type) || connection.readOnly) return;
-    const binding = this.open.get(document)?.binding;
-    if (binding === undefined) throw new Error("this document was not loaded by the extension Murmur");
-    if (binding.unstoredBytes > UNSTORED_BYTES_MAX) refuse(connection);
-    await binding.apply(payload, this.isVersion3 ? connection : { source: "connection", connection });
+    const open = this.open.get(document);
+    if (open === undefined) throw new Error("this document was not loaded by the extension Murmur");
+    if (open.binding.unstoredBytes > UNSTORED_BYTES_MAX) {
+      sendAway(connection);
+      throw new Error("too many updates of this document wait for the store");
+    }
+    if (this.isVersion3) return open.binding.apply(payload, connection);
+    const endLimit = limitQueue(connection, open);
+    try {
+      await open.binding.apply(payload, { source: "connection", connection });
+    } finally {
+      endLimit();
+    }
   }
 }
 
+/**
+ * Hocuspocus 4 handles one message of a connection at a time. The others wait in a queue that has no limit and that no hook
+ * sees, so they are counted as they arrive, until the returned function is called.
+ */
+function limitQueue(connection: Connection, open: OpenDocument): () => void {
+  const { handleMessage } = connection;
+  let bytes = 0;
+  connection.handleMessage = (message) => {
+    if (open.binding.unstoredBytes + open.queuedBytes > UNSTORED_BYTES_MAX) return sendAway(connection);
+    bytes += message.length;
+    open.queuedBytes += message.length;
+    handleMessage.call(connection, message);
+  };
+  return () => {
+    connection.handleMessage = handleMessage;
+    open.queuedBytes -= bytes;
+  };
+}
+
 /** Closes the socket, so that its client connects again later. An error alone would close only the document, for good. */
-function refuse(connection: Connection): never {
+function sendAway(connection: Connection): void {
   connection.webSocket.close(TRY_AGAIN, "the store is not reachable");
-  throw new Error("too many updates of this document wait for the store");
 }
 
 /** The step and the content of a message of a sync. It has the document's name, its kind, and then these. */

@@ -15,7 +15,7 @@ import { YjsStore } from "../../../src/client/documents/yjs.js";
 import { eventually } from "../../eventually.js";
 import { PATIENCE_MS } from "../../patience.js";
 import { startCluster } from "../../patient-cluster.js";
-import { BUCKETS, listening, Typist, textOf, updatesOf, WebSocket } from "./harness.js";
+import { BUCKETS, listening, Typist, textOf, updatesOf } from "./harness.js";
 
 const cluster = await startCluster({
   buckets: { ...BUCKETS, brief: { type: "siblings", ttl: "1h" } },
@@ -207,7 +207,7 @@ describe("Hocuspocus", () => {
     const heard: string[] = [];
     const provide = async (user: string) => {
       const { server, url } = await serve({}, { initial: (doc, name) => doc.getText("text").insert(0, name) });
-      const websocketProvider = new HocuspocusProviderWebsocket({ url, WebSocketPolyfill: WebSocket });
+      const websocketProvider = new HocuspocusProviderWebsocket({ url });
       const onStateless = ({ payload }: { payload: string }) => heard.push(`${user} ${payload}`);
       const provider = new HocuspocusProvider({ name: "shared", websocketProvider, onStateless });
       provider.attach();

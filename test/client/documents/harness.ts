@@ -1,7 +1,5 @@
 /** The buckets of all adapters, a server of Hocuspocus, and a client of its protocol that counts acknowledgements. */
-import type { EventEmitter } from "node:events";
 import { once } from "node:events";
-import { createRequire } from "node:module";
 import type { AddressInfo } from "node:net";
 import { Server, type ServerConfiguration } from "@hocuspocus/server";
 import * as decoding from "lib0/decoding";
@@ -14,14 +12,6 @@ export const BUCKETS = {
   heads: { type: "register", writes: "agreed" },
   ops: { type: "row" },
 };
-
-interface Socket extends EventEmitter {
-  send(bytes: Uint8Array): void;
-  terminate(): void;
-}
-
-/** That of Hocuspocus. Node.js 20 has none. */
-export const WebSocket: new (url: string) => Socket = createRequire(import.meta.url)("ws");
 
 export async function listening(configuration: Partial<ServerConfiguration>): Promise<{ server: Server; url: string }> {
   const server = new Server({ quiet: true, stopOnSignals: false, ...configuration });
@@ -41,7 +31,7 @@ export class Typist {
   acks = 0;
   state: "away" | "connecting" | "synced" | "refused" = "away";
   url = "";
-  private socket: Socket | undefined;
+  private socket: WebSocket | undefined;
   /** The own clock at each update that is not acknowledged yet. */
   private sent: number[] = [];
 
@@ -57,17 +47,17 @@ export class Typist {
 
   connect(url: string): this {
     const socket = new WebSocket(url);
+    socket.binaryType = "arraybuffer";
     this.socket = socket;
     this.url = url;
     this.state = "connecting";
     this.sent = [];
-    socket.on("open", () => {
+    socket.addEventListener("open", () => {
       this.send(MESSAGE.auth, 0, new Uint8Array());
       this.send(MESSAGE.sync, STEP.one, Y.encodeStateVector(this.doc));
     });
-    socket.on("message", (message: Uint8Array) => this.onMessage(message));
-    socket.on("error", () => {});
-    socket.on("close", () => {
+    socket.addEventListener("message", ({ data }) => this.onMessage(new Uint8Array(data)));
+    socket.addEventListener("close", () => {
       this.state = "away";
     });
     return this;
@@ -79,7 +69,7 @@ export class Typist {
   }
 
   leave(): void {
-    this.socket?.terminate();
+    this.socket?.close();
   }
 
   private onMessage(message: Uint8Array): void {

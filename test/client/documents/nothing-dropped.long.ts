@@ -4,7 +4,7 @@ import type { EventEmitter } from "node:events";
 import { createRequire } from "node:module";
 import { after, describe, type TestContext, test } from "node:test";
 import { promisify } from "node:util";
-import { type Connection, type Document, Hocuspocus } from "@hocuspocus/server";
+import { type Connection, type Document, Hocuspocus, IncomingMessage, MessageType } from "@hocuspocus/server";
 import { Awareness, applyAwarenessUpdate, encodeAwarenessUpdate } from "y-protocols/awareness";
 import * as Y from "yjs";
 import { MurmurClient, type MurmurError, TimeoutError } from "../../../src/client/client.js";
@@ -33,7 +33,7 @@ const client = newClient();
 const store = new YjsStore({ client });
 const stored = async (name: string) => textOf(await store.load(name));
 const updateOf = (text: string) => updatesOf([text])[0] as Uint8Array;
-const REDIS_ORIGIN = "__hocuspocus__redis__origin__";
+const REDIS_ORIGIN = { source: "redis" };
 
 /** An update that is large enough to be folded at once. */
 function largeUpdate(): Uint8Array {
@@ -178,7 +178,13 @@ describe("Hocuspocus", () => {
     const document = direct.document as Document;
     context.after(() => document.destroy());
     const heard: string[] = [];
-    const connection = { send() {}, sendStateless: (payload: string) => heard.push(payload) };
+    const sendStateless = (payload: string) => heard.push(payload);
+    const send = (bytes: Uint8Array) => {
+      const message = new IncomingMessage(bytes);
+      message.readVarString();
+      if (message.readVarUint() === MessageType.Stateless) sendStateless(message.readVarString());
+    };
+    const connection = { messageAddress: name, send, sendStateless };
     context.mock.method(document, "getConnections", () => [connection as unknown as Connection]);
     return { murmur, direct, document, heard, errors };
   }
@@ -244,6 +250,7 @@ describe("Hocuspocus", () => {
     document.transact(() => document.getText("text").insert(0, "x"), { socketId: "a connection" });
     await eventually(() => onStore.mock.callCount() === 1 && !document.saveMutex.isLocked());
     await assert.rejects(direct.disconnect(), { code: "closed" });
+    assert.equal(direct.instance.getDocumentsCount(), 0);
     assert.equal((errors[0] as MurmurError).code, "closed");
   });
 });

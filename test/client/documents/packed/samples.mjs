@@ -25,7 +25,6 @@ for (const name of ["yjs.mjs", "sharedb.mjs", "hocuspocus.mjs"]) {
 }
 
 const { HocuspocusProvider } = await import("@hocuspocus/provider");
-globalThis.WebSocket ??= (await import("ws")).default;
 const provider = new HocuspocusProvider({ url: `ws://127.0.0.1:${port}`, name: "notes" });
 await new Promise((resolve) => provider.on("synced", resolve));
 assert.equal(provider.document.getText("text").toString(), "hello");
