@@ -137,19 +137,32 @@ test("UTF-32 and unmarked UTF-16 are refused until their encoding is named", asy
   }
 });
 
-// iconv-lite 1 decodes as browsers do: it reads all three as windows-1252, and finds a character for every byte.
+// iconv-lite 1 decodes as browsers do: it reads ascii and iso-8859-1 as windows-1252, in which no byte is invalid.
 test("an encoding means what its name says, and a byte that it lacks rejects the record", async () => {
   const withByte = (byte: number) => Buffer.concat([Buffer.from("id,name\n1,Ada\n2,"), Buffer.of(byte, 10)]);
   for (const [encoding, byte] of [
     ["ascii", 0xeb],
+    ["US-ASCII", 0x80],
     ["windows-1252", 0x81],
+    ["cp1250", 0x83],
+    ["windows-874", 0x81],
+    ["tis-620", 0xa0],
   ] as const) {
     const { stored, troubles } = await read("bytes.csv", withByte(byte), {}, encoding);
     assert.deepEqual(stored, ADA, encoding);
     assert.equal(troubles.length, 1, encoding);
   }
-  const { stored } = await read("bytes.csv", withByte(0x80), {}, "iso-8859-1");
-  assert.deepEqual(stored, { ...ADA, "2": { id: "2", name: "\u0080" } });
+  for (const [encoding, byte, name] of [
+    ["iso-8859-1", 0x80, "\u0080"],
+    ["ISO_8859-1:1987", 0x80, "\u0080"],
+    ["latin5", 0x80, "\u0080"],
+    ["iso-8859-11", 0x80, "\u0080"],
+    ["koi8-u", 0xae, "╝"],
+    ["windows-1252", 0x80, "€"],
+  ] as const) {
+    const { stored } = await read("bytes.csv", withByte(byte), {}, encoding);
+    assert.deepEqual(stored, { ...ADA, "2": { id: "2", name } }, encoding);
+  }
 });
 
 test("a record with a mistake is reported with its line, and the others are read", async () => {

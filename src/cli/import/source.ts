@@ -14,6 +14,7 @@ import { usage } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { inOneLine } from "../output/one-line.js";
 import { say } from "../output/terminal.js";
+import { decoderOf } from "./encodings.js";
 import { folderRefusal, refuseUnreadable } from "./unreadable/formats.js";
 
 export type Chunks = AsyncIterable<Buffer>;
@@ -74,7 +75,7 @@ export async function openSource(file: string, encoding: string | undefined, com
   refuseUnreadable(plain.head, input);
 
   const found = encodingOf(name, plain.head, encoding);
-  const text = await peeked(decoded(plain.chunks, found));
+  const text = await peeked(decoded(plain, found));
   // SQL in UTF-16, or behind a byte order mark, shows only now.
   refuseUnreadable(text.head, { ...input, isRecoded: found !== "UTF-8" });
   return { name, encoding: isGzipped ? `${found}, gzip` : found, ...text };
@@ -114,7 +115,7 @@ function encodingOf(name: string, head: Buffer, given: string | undefined): stri
   if ((line === undefined ? firstLine : head).includes(0))
     throw usage(`${name} has zero bytes: if it is text, name its encoding, such as --encoding utf-16, utf-32 or utf-8`);
   if (line === undefined) return "UTF-8";
-  const sample = inOneLine(iconv.decode(line.bytes.subarray(0, SAMPLE_BYTES), WESTERN).trim());
+  const sample = inOneLine(decoderOf(WESTERN, head).write(line.bytes.subarray(0, SAMPLE_BYTES)).trim());
   throw usage(
     `${name}:${line.number}: not UTF-8; name the encoding, such as --encoding ${WESTERN}, in which this line reads ` +
       `${sample} (--encoding utf-8 rejects such lines and imports the others). ` +
@@ -155,8 +156,8 @@ async function* gunzipped(name: string, chunks: Chunks): AsyncGenerator<Buffer> 
 }
 
 /** UTF-8 is not decoded, so that a line with invalid bytes is rejected and not garbled. */
-async function* decoded(chunks: Chunks, encoding: string): AsyncGenerator<Buffer> {
-  const decoder = encoding === "UTF-8" ? undefined : iconv.getDecoder(encoding);
+async function* decoded({ head, chunks }: Pick<Source, "head" | "chunks">, encoding: string): AsyncGenerator<Buffer> {
+  const decoder = encoding === "UTF-8" ? undefined : decoderOf(encoding, head);
   let isFirst = true;
   for await (const chunk of chunks) {
     if (decoder !== undefined) yield Buffer.from(decoder.write(chunk));
