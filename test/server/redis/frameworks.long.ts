@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
 import KeyvRedis from "@keyv/redis";
-import { createCache } from "cache-manager";
+import { type Cache, createCache } from "cache-manager";
 import { Redis } from "ioredis";
 import Keyv from "keyv";
 import { RateLimiterRedis } from "rate-limiter-flexible";
@@ -47,7 +47,9 @@ test("frameworks for Redis", async (context) => {
     ),
   );
   const [first, second, third] = clients as [Redis, Redis, Redis];
-  const cache = createCache({ stores: [new Keyv({ store: new KeyvRedis(cluster.redisUrl) })] });
+  // cache-manager 7 runs with Keyv 6, but declares its stores with the types of Keyv 5.
+  const stores = [new Keyv({ store: new KeyvRedis(cluster.redisUrl) })] as unknown as Cache["stores"];
+  const cache = createCache({ stores });
   context.after(async () => {
     for (const client of clients) client.disconnect();
     await cache.disconnect();
