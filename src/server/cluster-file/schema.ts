@@ -119,9 +119,14 @@ const HOST = "a host name or an IP address";
 const host = leaf<string>(HOST, (value) => typeof value === "string" && isHost(value));
 
 const REPLICATION = "a number of replicas, or a map such as { dc1: 3 }";
+const replicationError = ({ input }: { input: unknown }) => expectation(REPLICATION, input, strategyRemedy(input));
+// A union reports the error of an option if no other has the type of the value, and its own error otherwise.
 const replication = z.union(
-  [leaf<number>("", integer(1, 1000)), z.record(z.string(), leaf<number>("", integer(1, 1000)))],
-  { error: ({ input }) => expectation(REPLICATION, input, strategyRemedy(input)) },
+  [
+    z.custom<number>(integer(1, 1000), { error: replicationError }),
+    z.record(z.string(), leaf<number>("", integer(1, 1000))),
+  ],
+  { error: replicationError },
 ) as z.ZodType<Replication>;
 
 /** The remedy for the replication of a Cassandra keyspace, which names a strategy beside its numbers. */
