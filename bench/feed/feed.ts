@@ -148,7 +148,7 @@ async function readKeys(bucket: Bucket, after: string, count: number): Promise<n
 /** The number of changes that a node sends for all that follows a cursor. */
 async function changesOverHttp(url: string, cursor: string): Promise<number> {
   let changes = 0;
-  for (let page = { next: cursor, hasMore: true }; page.hasMore; ) {
+  for (let page = { next: cursor, hasMore: true }; page.hasMore;) {
     const answer = await fetch(`${url}/v1/buckets/fed/changes?after=${page.next}&limit=1000&timeout=30s`);
     if (!answer.ok) throw new Error(await answer.text());
     const read = (await answer.json()) as ChangePageResponse;

@@ -142,7 +142,7 @@ async function prefill(cluster: TestCluster, keys: number): Promise<void> {
 /** Lists keys for a time, and goes on where the last round has ended. */
 async function listFor(db: MurmurClient, at: { after: string | undefined }, lastingMs: number) {
   let keys = 0;
-  for (const endMs = performance.now() + lastingMs; performance.now() < endMs; ) {
+  for (const endMs = performance.now() + lastingMs; performance.now() < endMs;) {
     const page = await db.bucket("values").keys(at);
     keys += page.keys.length;
     at.after = page.next;

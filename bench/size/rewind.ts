@@ -51,7 +51,7 @@ export async function run({ quick, tiny, size = {}, onProgress = () => {} }: Ben
     const damage = () => timed(keep, cluster, ["import", "-", "--bucket", "values", "--key", "id"], lines);
     const rewind = (...more: string[]) =>
       timed(keep, cluster, ["bucket", "rewind", "values", "--as-of", asOf, "--yes", ...more]);
-    for (const untilMs = performance.now() + REWINDS_MS; rewinds.length < rounds && performance.now() < untilMs; ) {
+    for (const untilMs = performance.now() + REWINDS_MS; rewinds.length < rounds && performance.now() < untilMs;) {
       onProgress(`rewind ${rewinds.length + 1} of ${rounds}`);
       imports.push(await damage());
       const damagedMs = Date.now();

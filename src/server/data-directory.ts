@@ -53,8 +53,7 @@ export function startRefusals(storage: Readable, file: ClusterConfig, id: string
 }
 
 export type OpenedLayout =
-  | { readonly ok: true; readonly layout: Layout }
-  | { readonly ok: false; readonly message: string };
+  { readonly ok: true; readonly layout: Layout } | { readonly ok: false; readonly message: string };
 
 /**
  * Opens the layout, which says which nodes own which partitions.

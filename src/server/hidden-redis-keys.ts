@@ -72,7 +72,7 @@ export function findValue(
   );
   const byStoredName = new Map(present.map((each) => [each.storedName, each]));
   const nowMs = Date.now();
-  for (let from: Uint8Array | undefined = present.length > 0 ? ALL_RECORDS.from : undefined; from !== undefined; ) {
+  for (let from: Uint8Array | undefined = present.length > 0 ? ALL_RECORDS.from : undefined; from !== undefined;) {
     const { entries, next }: Slice = readSlice(storage, from, ALL_RECORDS.to, SLICE);
     for (const { key, value } of entries) {
       const stored = byStoredName.get(bucketIn(key));

@@ -32,7 +32,7 @@ export function shrink(script: Script, fails: (script: Script) => boolean, runsM
 function withFewerSteps(script: Script, fails: (script: Script) => boolean): Script {
   let { steps } = script;
   for (let size = Math.ceil(steps.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
-    for (let first = 0; first < steps.length; ) {
+    for (let first = 0; first < steps.length;) {
       const rest: readonly ScriptStep[] = [...steps.slice(0, first), ...steps.slice(first + size)];
       if (fails({ ...script, steps: rest })) steps = rest;
       else first += size;

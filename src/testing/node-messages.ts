@@ -47,9 +47,7 @@ export type Numbered = Command & { readonly number: number };
 
 /** The first message is `ready` or `failed`. Each later one confirms a command. */
 export type NodeMessage =
-  | { readonly kind: "ready" }
-  | { readonly kind: "failed"; readonly message: string }
-  | Confirmation;
+  { readonly kind: "ready" } | { readonly kind: "failed"; readonly message: string } | Confirmation;
 
 export interface Confirmation {
   readonly kind: "done";

@@ -216,7 +216,7 @@ const given = new Map<number, Socket>();
 /** Finds different free ports of the loopback address. All nodes need their ports before the first of them starts. */
 export async function freePorts(count: number): Promise<number[]> {
   const ports: number[] = [];
-  for (let misses = 0; ports.length < count; ) {
+  for (let misses = 0; ports.length < count;) {
     const port = randomInt(PORT_MIN, PORT_MAX + 1);
     if (await reserve(port)) ports.push(port);
     else if (++misses > MISSES_MAX) throw new Error(`found no free port between ${PORT_MIN} and ${PORT_MAX}`);

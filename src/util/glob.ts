@@ -28,7 +28,7 @@ export class Glob {
 
   constructor(private readonly pattern: string) {
     const starred: number[] = [];
-    for (let at = 0; at < pattern.length; ) {
+    for (let at = 0; at < pattern.length;) {
       if (pattern[at] !== "*") at = this.parsePart(at);
       else {
         starred.push(this.parts.length);

@@ -22,7 +22,7 @@ export function parseMembers(json: Uint8Array, names: readonly string[]): unknow
   if (bytes.length < SEARCHED_BYTES_MIN) return tryParseJson(bytes.toString());
   const wanted = new Set(names.map((name) => JSON.stringify(name)));
   const members: string[] = [];
-  for (let start = 1; start < bytes.length && members.length < wanted.size; ) {
+  for (let start = 1; start < bytes.length && members.length < wanted.size;) {
     const colon = endOfString(bytes, start) + 1;
     const end = endOfValue(bytes, colon);
     if (wanted.has(bytes.toString("utf8", start, colon))) members.push(bytes.toString("utf8", start, end));

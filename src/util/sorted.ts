@@ -5,7 +5,7 @@
 /** Binary search: the first index from `from` up to `to` for which `isBefore` is false, as it must be for all later ones; or `to`. */
 export function lowerBound(from: number, to: number, isBefore: (index: number) => boolean): number {
   let low = from;
-  for (let high = to; low < high; ) {
+  for (let high = to; low < high;) {
     const middle = (low + high) >>> 1;
     if (isBefore(middle)) low = middle + 1;
     else high = middle;

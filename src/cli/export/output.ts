@@ -102,7 +102,7 @@ export class OutputFile implements Output {
   async write(text: string, progress: ExportProgress): Promise<void> {
     // Each page is compressed alone. Several gzip parts in a row are one valid file.
     const bytes = this.path.endsWith(".gz") ? gzipSync(text) : Buffer.from(text);
-    for (let written = 0; written < bytes.length; ) {
+    for (let written = 0; written < bytes.length;) {
       written += writeSync(this.file, bytes, written, bytes.length - written, this.bytes + written);
     }
     this.bytes += bytes.length;

@@ -12,15 +12,7 @@ import type { Table } from "./table.js";
 
 type SignInDump = "return" | "allQuoted" | "spaced";
 type Sign =
-  | SignInDump
-  | "short"
-  | "guard"
-  | "escape"
-  | "plainBackslash"
-  | "quotedNull"
-  | "bareNull"
-  | "escapedNull"
-  | "quote";
+  SignInDump | "short" | "guard" | "escape" | "plainBackslash" | "quotedNull" | "bareNull" | "escapedNull" | "quote";
 
 /** What databases write behind a backslash. */
 const ESCAPES = /\\([\\"bfnrtv0\t\r\n,;|]|x[\da-f]{2}|$)/g;

@@ -52,7 +52,7 @@ export async function* sortedBatchesOf(
 /** Reads the next item while the caller works on the present one, so that the cluster does not wait for the file. */
 async function* oneAhead<Item>(items: AsyncGenerator<Item>): AsyncGenerator<Item> {
   try {
-    for (let present = await items.next(); !present.done; ) {
+    for (let present = await items.next(); !present.done;) {
       const upcoming = items.next();
       // A failure is thrown below, when the caller asks for that item.
       upcoming.catch(() => {});

@@ -39,7 +39,7 @@ export async function discardShelved(
   if (!options.yes) await confirm(`Delete the shelved records of ${subject}, for good?`);
 
   const responses = await eachNode(options, 0, async (node) => {
-    for (let discarded = 0; ; ) {
+    for (let discarded = 0; ;) {
       const report = await askJson<DiscardedRecords>(node, {
         method: "DELETE",
         path: `/v1/shelf/${bucket}`,

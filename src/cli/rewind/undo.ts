@@ -93,7 +93,7 @@ export class Undo {
     // This machine's clock may be behind those of the nodes.
     let lastMs = Math.max(Date.now(), latestCutMs(target, inherited));
     say("waiting until the archive covers the present");
-    for (const deadlineMs = performance.now() + ARCHIVE_WAIT_MS; performance.now() < deadlineMs; ) {
+    for (const deadlineMs = performance.now() + ARCHIVE_WAIT_MS; performance.now() < deadlineMs;) {
       await sleep(POLL_MS);
       const cutMs = latestCutMs(target, inherited);
       if (cutMs <= lastMs) continue;

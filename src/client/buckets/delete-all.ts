@@ -164,7 +164,7 @@ class Deletion {
 
   private async deletePage(after: string | undefined, page: KeyPage): Promise<void> {
     let keys = keysOf(page);
-    for (let idleTries = 0; keys.length > 0; ) {
+    for (let idleTries = 0; keys.length > 0;) {
       this.hasSentDeletes = true;
       const failure = await (this.hasCells ? this.deleteRows(keys) : this.deleteKeys(keys));
       const left = await this.stillListed(keys, after, this.tokenAt(page.next));
@@ -207,7 +207,7 @@ class Deletion {
    */
   private async deleteKeys(keys: readonly Key[]): Promise<MurmurError | undefined> {
     let failure: MurmurError | undefined;
-    for (let first = 0; first < keys.length; ) {
+    for (let first = 0; first < keys.length;) {
       const some = keys.slice(first, first + Math.min(this.batchDeletes, this.shared.nodeLimits.batchItems));
       const errors = await this.patiently(() => this.sendBatch(some));
       const unserved = errors.find(isTransient);

@@ -207,7 +207,7 @@ class HeldLock implements Lock {
     const { signal } = this.waiting;
     const giveUpMs = world.nowMs() + waitMs;
     let watched: Watched | undefined;
-    for (let failures = 0; ; ) {
+    for (let failures = 0; ;) {
       let obstacle: MurmurError | Lease | undefined;
       let pauseMs: number;
       try {

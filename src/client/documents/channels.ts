@@ -18,7 +18,7 @@ export function oneAtATime(task: () => Promise<unknown>): () => void {
   let isRunning = false;
   let isDue = false;
   const run = async () => {
-    for (isRunning = true; isDue; ) {
+    for (isRunning = true; isDue;) {
       isDue = false;
       await task();
     }

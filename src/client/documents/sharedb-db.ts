@@ -221,7 +221,7 @@ export class MurmurShareDB extends ShareDB.DB {
     const entries: Entry[] = [];
     for (let at = first; at < copiedEnd; at = first + entries.length) {
       const key = this.keyOf(collection, id, at);
-      for (let next: string | undefined = sortOf(at); next !== undefined; ) {
+      for (let next: string | undefined = sortOf(at); next !== undefined;) {
         const range: RangeOptions = { ...CALL, from: next, to: sortOf(copiedEnd), limit: PAGE_CELLS };
         const page = await this.retryInOutage(key, () => this.ops.range<Entry>(key, range));
         for (const { sort, value } of page.cells)

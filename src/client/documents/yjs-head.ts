@@ -41,7 +41,7 @@ export function foreignValue(bucket: string): MurmurError {
 }
 
 export async function readHead(bucket: Bucket, name: string): Promise<Head> {
-  for (let lacking: string | undefined; ; ) {
+  for (let lacking: string | undefined; ;) {
     const { found, value, version } = await bucket.get(name, HEAD);
     if (!found) return { generation: 0, version: undefined, update: undefined };
     const { label, first } = parsed(value, bucket.name);

@@ -128,7 +128,7 @@ export class UpdateLog {
   }
 
   async acceptLoss(): Promise<void> {
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       const recent = await this.readRecent();
       const head = await readHead(this.deps.folded, this.name);
       if (lossOf(recent, head) === undefined) return;

@@ -46,7 +46,7 @@ export class WatchReads {
   /** The states of these cells in their order, batch by batch. */
   async *states(sorts: readonly Sort[], merge: WatchOptions["merge"]): AsyncGenerator<State[], void, undefined> {
     let count = BATCH_CELLS_MAX;
-    for (let first = 0; first < sorts.length; ) {
+    for (let first = 0; first < sorts.length;) {
       const some = sorts.slice(first, first + Math.min(count, this.shared.nodeLimits.batchItems));
       const states = await this.patiently(() => this.readFirst(some, merge));
       yield states;

@@ -127,8 +127,7 @@ export const BATCH_ITEMS_MAX = 1000;
 
 /** The result of one read of a batch. Check `ok` first. */
 export type BatchReadResult<Value = unknown> =
-  | ({ readonly ok: true } & Omit<GetResult<Value>, "replicas" | "written"> & Plain)
-  | BatchFailed;
+  ({ readonly ok: true } & Omit<GetResult<Value>, "replicas" | "written"> & Plain) | BatchFailed;
 /**
  * The result of one write of a batch. Check `ok` first.
  *

@@ -7,15 +7,7 @@ import type { ProblemCode } from "../../api/problem-codes.js";
 
 /** The named consistency levels. */
 export type ConsistencyLevel =
-  | "ANY"
-  | "ONE"
-  | "TWO"
-  | "THREE"
-  | "QUORUM"
-  | "ALL"
-  | "LOCAL_ONE"
-  | "LOCAL_QUORUM"
-  | "EACH_QUORUM";
+  "ANY" | "ONE" | "TWO" | "THREE" | "QUORUM" | "ALL" | "LOCAL_ONE" | "LOCAL_QUORUM" | "EACH_QUORUM";
 
 /** The types that the cells of a row may have. */
 export type CellType = "register" | "siblings" | "counter" | "set" | "map";
@@ -39,12 +31,5 @@ export type ReplicaState = "same" | "behind" | "failed" | "pending";
 export type ErrorCode = ProblemCode | ClientCode | DocumentCode;
 
 type ClientCode =
-  | "connection"
-  | "closed"
-  | "bad-answer"
-  | "siblings"
-  | "locked"
-  | "lock-lost"
-  | "keys-left"
-  | "other-cluster";
+  "connection" | "closed" | "bad-answer" | "siblings" | "locked" | "lock-lost" | "keys-left" | "other-cluster";
 type DocumentCode = "faulty-update" | "incomplete-document" | "not-a-document" | "wrong-buckets";

@@ -122,8 +122,7 @@ export type Schema<Value = unknown, Input = Value> = {
 
 /** What a schema says of a value. */
 export type SchemaResult<Value> =
-  | { readonly value: Value; readonly issues?: undefined }
-  | { readonly issues: readonly SchemaIssue[] };
+  { readonly value: Value; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] };
 
 /** One reason for which a schema refuses a value. */
 export interface SchemaIssue {

@@ -25,8 +25,7 @@ export interface FillRequest extends Pick<ChangesRequest, "bucket" | "limit" | "
 }
 
 type SurvivorsOutcome =
-  | { readonly ok: true; readonly cells: readonly StateChange[]; readonly rest: Survivors | undefined }
-  | Failed;
+  { readonly ok: true; readonly cells: readonly StateChange[]; readonly rest: Survivors | undefined } | Failed;
 
 export interface Filled {
   readonly changes: readonly FeedChange[];

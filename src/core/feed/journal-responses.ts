@@ -160,7 +160,7 @@ export class JournalResponses {
     };
     let scanned = 0;
     try {
-      for (let isAtEnd = false; !isAtEnd && scanned < limits.scanRowsMax && entries.length < entriesMax; ) {
+      for (let isAtEnd = false; !isAtEnd && scanned < limits.scanRowsMax && entries.length < entriesMax;) {
         const piece = journal.storedAfter(reached ?? start.position, Math.min(PIECE_ENTRIES, limits.scanRowsMax));
         isAtEnd = piece.length < Math.min(PIECE_ENTRIES, limits.scanRowsMax);
         for (const stored of piece) {

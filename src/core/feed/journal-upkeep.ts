@@ -123,7 +123,7 @@ export class JournalUpkeep implements Job {
   private abandoned(): StoreEntry[] {
     const { world, journals } = this.deps;
     try {
-      for (let from: Uint8Array = ALL_JOURNALS.from; ; ) {
+      for (let from: Uint8Array = ALL_JOURNALS.from; ;) {
         const [first] = world.storage.scan(from, ALL_JOURNALS.to, 1);
         if (first === undefined) return [];
         const journal = journals.numbered(feedOfKey(first.key));

@@ -121,7 +121,7 @@ export class IndexUpkeep implements Job {
 
   private leftOver(): Write[] {
     const { storage } = this.deps;
-    for (let from: Uint8Array = ALL_INDEXES.from; ; ) {
+    for (let from: Uint8Array = ALL_INDEXES.from; ;) {
       const [first] = storage.scan(from, ALL_INDEXES.to, 1);
       if (first === undefined) return [];
       const number = wordAt(first.key, 1);

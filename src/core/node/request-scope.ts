@@ -23,8 +23,7 @@ const KINDS = {
 export type NamedKey = Pick<ReadRequest, "bucket" | "key" | "sort">;
 
 export type RequestScope =
-  | { readonly keys: readonly NamedKey[] }
-  | { readonly work: keyof typeof KINDS; readonly bucket?: string | undefined };
+  { readonly keys: readonly NamedKey[] } | { readonly work: keyof typeof KINDS; readonly bucket?: string | undefined };
 
 /** So many keys of a request are looked up. They reach all nodes, and more would make a busy node busier. */
 const KEYS_MAX = 256;

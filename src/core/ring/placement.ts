@@ -249,7 +249,7 @@ function balanceFirst(rows: number[][], members: number): void {
     for (const member of row) lead[member] = (lead[member] as number) - 1 / row.length;
     lead[row[0] as number] = (lead[row[0] as number] as number) + 1;
   }
-  for (let isBalanced = false; !isBalanced; ) {
+  for (let isBalanced = false; !isBalanced;) {
     isBalanced = true;
     for (const row of rows) {
       const first = row[0] as number;

@@ -37,8 +37,7 @@ interface Copied {
 
 /** A copy that is `refused` has not opened the store, so another attempt costs little. */
 export type CopyOutcome =
-  | ({ readonly kind: "copied" } & Copied)
-  | { readonly kind: "refused" | "failed"; readonly reason: string };
+  ({ readonly kind: "copied" } & Copied) | { readonly kind: "refused" | "failed"; readonly reason: string };
 
 export type CopyMessage = CopyOutcome | { readonly kind: "progress" };
 

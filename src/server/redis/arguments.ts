@@ -45,7 +45,7 @@ export function options<Name extends string>(
   known: Readonly<Record<Name, number>>,
 ): Partial<Record<Name, readonly [string, string]>> {
   const given: Partial<Record<Name, readonly [string, string]>> = {};
-  for (let index = 0; index < words.length; ) {
+  for (let index = 0; index < words.length;) {
     const name = (words[index++] as string).toUpperCase() as Name;
     if (!Object.hasOwn(known, name) || index + known[name] > words.length) throw SYNTAX;
     given[name] = words.slice(index, index + known[name]) as [string, string];

@@ -29,7 +29,7 @@ export class PackedGets {
     const values: Got[] = [];
     for (let left = keys.length; left > 0; left--) values.push(undefined);
     const page = this.statementFor(keys.length).get(...keys) as Buffer | null;
-    for (let at = 0; page !== null && at < page.length; ) {
+    for (let at = 0; page !== null && at < page.length;) {
       const index = page[at++] as number;
       let length = page[at++] as number;
       if (length > 0x7f) length = ((length & 0x1f) << 6) | ((page[at++] as number) & 0x3f);

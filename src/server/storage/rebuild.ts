@@ -129,7 +129,7 @@ export class RowCopier {
     );
     const scan = (from: Uint8Array, to: Uint8Array, rowsMax: number) =>
       this.takeFrom(rowsFrom.iterate(from, to), from, rowsMax);
-    for (let from: Uint8Array | undefined = ALL_RECORDS.from; from !== undefined; ) {
+    for (let from: Uint8Array | undefined = ALL_RECORDS.from; from !== undefined;) {
       from = readSlice({ scan }, from, ALL_RECORDS.to, STEP).next;
     }
   }

@@ -16,9 +16,7 @@ import { lowerBound } from "../../util/sorted.js";
  * `each`: one write for every key, as fast as `closed`.
  */
 type Arrivals =
-  | { readonly kind: "poisson"; readonly perSecond: number }
-  | { readonly kind: "closed" }
-  | { readonly kind: "each" };
+  { readonly kind: "poisson"; readonly perSecond: number } | { readonly kind: "closed" } | { readonly kind: "each" };
 
 export type Distribution = "uniform" | "zipfian";
 

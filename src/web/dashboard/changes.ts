@@ -56,7 +56,7 @@ async function follow(
   update: (change: (before: Followed) => Followed) => void,
 ): Promise<void> {
   const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
-  for (let after = "now"; !stop.aborted; ) {
+  for (let after = "now"; !stop.aborted;) {
     try {
       const query = queryOf({ after, key, limit: String(PAGE_CHANGES), wait: "10s" });
       const signal = AbortSignal.any([stop, AbortSignal.timeout(20_000)]);

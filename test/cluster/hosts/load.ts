@@ -10,9 +10,7 @@ import { text } from "node:stream/consumers";
 import { MurmurClient } from "../../../src/client/client.js";
 
 export type Question =
-  | { readonly kind: "rounds" }
-  | { readonly kind: "end" }
-  | { readonly kind: "read"; readonly node: string };
+  { readonly kind: "rounds" } | { readonly kind: "end" } | { readonly kind: "read"; readonly node: string };
 
 const [ca = "", token = "", ...nodes] = process.argv.slice(2);
 const options = { ca: readFileSync(ca, "utf8"), token: readFileSync(token, "utf8").trim() };

@@ -52,7 +52,7 @@ export function* episodes(
   ids: readonly string[],
   pauseMsMax: number,
 ): Generator<Episode> {
-  for (let number = 0; ; ) {
+  for (let number = 0; ;) {
     for (const kind of shuffled(random, KINDS)) {
       const forMs = kind === "pause" ? pauseMs(random, pauseMsMax) : between(random, LASTING_MS.least, LASTING_MS.most);
       yield { kind, ids: shuffled(random, ids), forMs, seed: `${seed}/${number++}` };

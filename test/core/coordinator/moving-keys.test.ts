@@ -33,7 +33,7 @@ class Move {
   reach(phase: Topology["phase"], late: readonly string[] = [], aboveUs = 0): void {
     const { cluster } = this;
     const hasCopied = (node: string) => cluster.member(node).progress().unreadyNew === 0;
-    for (let isThere = false; !isThere; ) {
+    for (let isThere = false; !isThere;) {
       const topology = { ...(this.steps.shift() as Topology), aboveUs };
       isThere = topology.phase === phase;
       if (topology.phase === "read-new") cluster.runUntil(() => NEW.every(hasCopied));

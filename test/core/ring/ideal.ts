@@ -92,7 +92,7 @@ class Flow {
     let units = 0;
     let cost = 0;
     for (let came = this.cheapest(); came[sink] !== undefined; came = this.cheapest()) {
-      for (let edge: number | undefined = came[sink]; edge !== undefined; ) {
+      for (let edge: number | undefined = came[sink]; edge !== undefined;) {
         const there = this.edges[edge] as Edge;
         const back = this.edges[edge ^ 1] as Edge;
         there.room--;

@@ -50,7 +50,7 @@ test("ioredis and node-redis", async (context) => {
 
   await context.test("WATCH lets no increment get lost between two nodes", async () => {
     const count = async (client: typeof node) => {
-      for (let made = 0; made < 8; ) {
+      for (let made = 0; made < 8;) {
         await client.watch("x:n");
         const next = Number(await client.get("x:n")) + 1;
         const exec = client.multi().set("x:n", next).exec();

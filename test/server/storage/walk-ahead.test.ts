@@ -31,7 +31,7 @@ async function givenInSteps(context: TestContext, waitedMs: number): Promise<str
   const ahead = new WalkAhead(connection, { start() {}, stop: () => waitedMs });
   const given: string[][] = [];
   const walked: string[] = [];
-  for (let next: Uint8Array | undefined = FROM; next !== undefined; ) {
+  for (let next: Uint8Array | undefined = FROM; next !== undefined;) {
     const from: Uint8Array = next;
     const before = mock.callCount();
     const slice = ahead.step(TO, () => readSlice(table, from, TO, STEP));

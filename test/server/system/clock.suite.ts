@@ -54,7 +54,7 @@ export function clockSuite(body: ClockBody): void {
       const cancelSecond = clock.after(1, () => fired.push("second"));
       clock.after(4, () => fired.push("last"));
       // Real timers are surely due together only when both are overdue: one that wakes early is set again.
-      for (const endMs = performance.now() + 2; performance.now() < endMs; );
+      for (const endMs = performance.now() + 2; performance.now() < endMs;);
       await until(() => fired.includes("last"));
       assert.deepEqual(fired, ["first", "last"]);
     });

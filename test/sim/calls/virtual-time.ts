@@ -44,7 +44,7 @@ export class VirtualTime {
         isSettled = true;
       });
       promise.catch(() => {});
-      for (const untilMs = this.clock.nowMs() + withinMs; !isSettled; ) {
+      for (const untilMs = this.clock.nowMs() + withinMs; !isSettled;) {
         if (this.clock.nowMs() > untilMs) throw new Error(`the history has not ended within ${withinMs} ms`);
         if (!this.hasContinuations) this.clock.step();
         else await this.runContinuations();

@@ -183,7 +183,7 @@ export class NodeView {
     purge.start();
     purge.onScrubbed(records);
     for (const bucket of retired) purge.retire(bucket, () => {});
-    for (let isBusy = true; isBusy; ) {
+    for (let isBusy = true; isBusy;) {
       const end = ({ kind }: { kind: string }) => {
         isBusy = kind === "busy";
       };

@@ -390,7 +390,7 @@ class ListPath {
 
   private positionsFrom(cursor: Uint8Array): Uint8Array[] {
     const positions = [cursor];
-    for (let next = this.nextPartitionStart(cursor); next !== undefined && positions.length < this.width; ) {
+    for (let next = this.nextPartitionStart(cursor); next !== undefined && positions.length < this.width;) {
       positions.push(next);
       next = this.nextPartitionStart(next);
     }

@@ -158,7 +158,7 @@ export class Skimmer {
       const second = bytes[at + 1] as number;
       this.expect(second >= (first === 0xe0 ? 0xa0 : first === 0xf0 ? 0x90 : 0x80));
       this.expect(second <= (first === 0xed ? 0x9f : first === 0xf4 ? 0x8f : 0xbf));
-      for (const last = at + more; at < last; ) this.expect(((bytes[++at] as number) & 0xc0) === 0x80);
+      for (const last = at + more; at < last;) this.expect(((bytes[++at] as number) & 0xc0) === 0x80);
     }
   }
 

@@ -211,7 +211,7 @@ class JsonEntries extends StoredEntries {
     const { bytes } = this;
     if (from >= to || textOf(bytes.subarray(from, to)) === undefined) return undefined;
     const places: Places<number[]> = { offsets: [], textOffsets: [], hashes: [] };
-    for (let at = from; at <= to; ) {
+    for (let at = from; at <= to;) {
       const nameEnd = bytes[at] === OPENING_BRACKET ? this.endOfToken(at + 1) : -1;
       const textEnd = nameEnd >= 0 && bytes[nameEnd] === COMMA ? this.endOfToken(nameEnd + 1) : -1;
       if (textEnd < 0 || bytes[textEnd] !== CLOSING_BRACKET || !this.fits(nameEnd + 1, textEnd)) return undefined;

@@ -101,7 +101,7 @@ function* readSample({ world: { storage }, ring, merkle }: SamplerDeps): Generat
       const { from, to } = partitionBounds(placement, ring.partitions, partition);
       let wanted = Math.floor((remainder + count) / weight);
       remainder = (remainder + count) % weight;
-      for (let position: Uint8Array | undefined = from; position !== undefined && wanted > 0; ) {
+      for (let position: Uint8Array | undefined = from; position !== undefined && wanted > 0;) {
         yield;
         const slice = readSlice(storage, position, to, { ...SLICE, rowsMax: Math.min(wanted, SLICE.rowsMax) });
         for (const { key, value } of slice.entries)

@@ -148,7 +148,7 @@ export class LeafCheck implements TreeWatcher {
   private stretches(first: number, end: number): Stretch[] {
     const { perPlacement } = this;
     const stretches: Stretch[] = [];
-    for (let at = first; at < Math.min(end, this.total); ) {
+    for (let at = first; at < Math.min(end, this.total);) {
       const placement = Math.floor(at / perPlacement);
       const until = Math.min(end, (placement + 1) * perPlacement);
       const base = placement * perPlacement;

@@ -47,7 +47,7 @@ export class Lifecycle {
       throw new DynamoError("LimitExceededException", `A cluster has at most ${TABLES_MAX} tables`);
     }
     const catalog = Catalog.known(edge) ?? (await this.createCatalog());
-    for (let isWritten = false; !isWritten; ) {
+    for (let isWritten = false; !isWritten;) {
       const { table: present, version } = await this.settle(catalog, table.name);
       if (present !== undefined) throw new DynamoError("ResourceInUseException", `Table already exists: ${table.name}`);
       await this.checkBucket(table);

@@ -65,7 +65,7 @@ export class Sizes {
   private async read(edge: Edge, tally: Tally, hurriesUntilMs: number): Promise<TableSizes | undefined> {
     const cells = new Cells(edge);
     const source = listingSource(cells, { table: tally.table, start: undefined, isConsistent: false }, ALL_TOKENS);
-    for (let wanted = BATCH_ITEMS.first; !edge.draining; ) {
+    for (let wanted = BATCH_ITEMS.first; !edge.draining;) {
       const begunMs = performance.now();
       const { views, hasMore } = await source(Math.min(wanted, edge.limits.listKeysMax));
       await Promise.all(views.map((view) => cells.slices.run(() => tally.add(itemIn(view)))));

@@ -89,7 +89,7 @@ const FEW_REPEATS = 100;
 
 function sampleWithRepeats(entries: EntryList, count: number): Pairs {
   const drawn: Pairs = [];
-  for (let bytes = 0; drawn.length < count && entries.length > 0; ) {
+  for (let bytes = 0; drawn.length < count && entries.length > 0;) {
     const entry = entries.at(Math.floor(Math.random() * entries.length)) as Pairs[0];
     bytes += entry[0].length + entry[1].length + 64;
     if (bytes > REPEATED_BYTES_MAX)

@@ -171,7 +171,7 @@ export class OpenPart {
   }
 
   private findHintTargets(): void {
-    for (let from: Uint8Array = Uint8Array.of(SPACE.hints); ; ) {
+    for (let from: Uint8Array = Uint8Array.of(SPACE.hints); ;) {
       const [first] = this.chain.records(from, Uint8Array.of(SPACE.hints + 1));
       if (first === undefined) return;
       if (!isSoundRecord(first.key, first.value)) {

@@ -25,7 +25,7 @@ export async function shrink(script: Script, { fails, onSmaller, isOver }: Shrin
   };
   const halve = async (list: "steps" | "workloads") => {
     for (let size = Math.ceil(smallest[list].length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
-      for (let first = 0; first < smallest[list].length; ) {
+      for (let first = 0; first < smallest[list].length;) {
         if (!(await keeps({ [list]: smallest[list].toSpliced(first, size) }))) first += size;
       }
     }

@@ -270,7 +270,7 @@ test("the cuts of the archive cost transactions less than a twentieth of their r
     const scene = new Scene({ ...options, commitMs: 5 });
     const { clock } = scene.cluster;
     const latenciesMs: number[] = [];
-    for (const endMs = clock.nowMs() + ARCHIVE_STEP_MS; clock.nowMs() < endMs; ) {
+    for (const endMs = clock.nowMs() + ARCHIVE_STEP_MS; clock.nowMs() < endMs;) {
       const beganMs = clock.nowMs();
       scene.transact();
       scene.cluster.runUntil(() => scene.commits > latenciesMs.length);
