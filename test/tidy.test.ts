@@ -101,7 +101,7 @@ const TOO_COMPLEX: readonly string[] = [
   "src/web/dashboard/key-value.ts: KeyValue",
   "test/cluster/torture/torturer.ts: disturb",
   "test/core/coordinator/ids.test.ts: test",
-  "test/server/http/openapi.test.ts: asyncProperty",
+  "test/server/http/openapi.test.ts: property",
 ];
 
 test("no further function is exempt from the limit on complexity", () => {

@@ -73,7 +73,7 @@ test("every legal query parameter is accepted by the description, and by the nod
   });
   await fc.assert(
     // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
-    fc.asyncProperty(requests, async ([operation, values]) => {
+    fc.property(requests, async ([operation, values]) => {
       const name = OPERATIONS[operation];
       const [method, template] = name.split(" ") as [string, string];
       const { sort, ...others } = values;

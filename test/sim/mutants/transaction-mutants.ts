@@ -128,13 +128,13 @@ export const DIRECTED_TRANSACTION_MUTANTS: readonly DirectedMutant[] = [
     name: "writes-drop-records",
     defect: "a single write of the first key loses the record of a commit",
     killedBy: ["core/agreement/transactions/transaction-faults.test", "deletes keep the record"],
-    edits: [{ file: RULES, find: "content, { expiresAtMs,", replace: "content, { slot: undefined, expiresAtMs," }],
+    edits: [{ file: RULES, find: "...content, expiresAtMs,", replace: "...content, slot: undefined, expiresAtMs," }],
   },
   {
     name: "verdict-keeps-first-lock",
     defect: "a verdict leaves the lock that exempts its attempt from the bar",
     killedBy: ["core/agreement/transactions/transaction-change.test", "its own verdict"],
-    edits: [{ file: STEPS, find: "{ slot, barredUs", replace: "{ barredUs" }],
+    edits: [{ file: STEPS, find: "...cell, slot, barredUs", replace: "...cell, barredUs" }],
   },
   {
     name: "barred-attempt-locks",
