@@ -1,4 +1,6 @@
-/** Loads better-sqlite3, and knows when its binary must not be trusted. */
+/**
+ * Loads better-sqlite3, and knows when its binary must not be trusted.
+ */
 import { statSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, sep } from "node:path";

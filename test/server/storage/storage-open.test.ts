@@ -142,19 +142,16 @@ describe("opening a data directory", () => {
     refuses(dir, /lock.db should be empty and is not: move that file alone aside/);
   });
 
-  test("says what to do when the native part of better-sqlite3 is missing or of another Node.js", () => {
+  test("says what to do when the native part of better-sqlite3 does not load", () => {
     // A process loads the library only once, so this needs a new one.
     const program = `
       import { openFiles } from ${JSON.stringify(new URL("../../../src/server/storage/open.js", import.meta.url))};
       process.dlopen = () => {
-        throw Object.assign(new Error("was compiled against a different Node.js version"), { code: "ERR_DLOPEN_FAILED" });
+        throw Object.assign(new Error("GLIBC_2.34 not found"), { code: "ERR_DLOPEN_FAILED" });
       };
       openFiles(${JSON.stringify(join(root, "no-binding"))}, 0);`;
     const { stderr } = spawnSync(process.execPath, ["--input-type=module", "--eval", program], { encoding: "utf8" });
-    assert.match(
-      stderr,
-      /StorageOpenError: .*different Node.js version.*python3, make and g\+\+.*--foreground-scripts/,
-    );
+    assert.match(stderr, /StorageOpenError: .*GLIBC_2.34 not found.*python3, make and g\+\+.*build-release/);
   });
 
   test("names the remedy of every error that a file system gives", () => {
