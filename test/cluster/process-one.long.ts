@@ -28,5 +28,5 @@ test("a node that is process 1 ends although its archive hangs", {
   await eventually(() => spawnSync("mkfifo", [draft]).status === 0);
   process.kill(Number(readFileSync(`/proc/${node.pid}/task/${node.pid}/children`, "utf8")), "SIGTERM");
   await eventually(() => node.exitCode !== null || node.signalCode !== null, 60_000);
-  assert.notEqual(node.exitCode, 0, "the node has not met the hung folder");
+  assert.equal(node.exitCode, 137, "the node has met the hung folder, and has ended without an abort");
 });

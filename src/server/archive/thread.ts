@@ -69,9 +69,11 @@ export class ArchiveThread {
 function killProcess(): void {
   process.kill(process.pid, "SIGKILL");
 
-  // Process 1 of a container ignores its own signals. Its threads end when another program takes its place, which
-  // Node.js offers from 22.15 on. An abort ends it too, but may dump core.
-  const { execve } = process as { execve?: (file: string, args: readonly string[], env: object) => never };
-  execve?.(process.execPath, [process.execPath, "--eval", `process.exit(${KILLED_EXIT_CODE})`], {});
-  process.abort();
+  // Process 1 of a container ignores its own signals. Its threads end when another program takes its place. An abort
+  // ends it too, but may dump core.
+  try {
+    process.execve?.(process.execPath, [process.execPath, "--eval", `process.exit(${KILLED_EXIT_CODE})`], {});
+  } finally {
+    process.abort();
+  }
 }
