@@ -8,7 +8,6 @@ import { existsSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { after, afterEach, before, test } from "node:test";
-import { runtimeTrouble } from "../../src/cli/run/node.js";
 import { eventually } from "../eventually.js";
 import { ProcessCluster } from "../process-cluster.js";
 import { type Running, start } from "./harness.js";
@@ -135,14 +134,4 @@ test("the nodes stop by themselves when murmur up is killed, also one that the p
     async () => ready.filter(({ pid }) => isAlive(pid)),
     (alive) => alive.length === 0,
   );
-});
-
-test("an unsupported version of Node.js is refused, with the versions that are supported", async () => {
-  for (const version of ["20.19.0", "24.22.0", "25.9.0"]) {
-    assert.match(
-      runtimeTrouble(version) ?? "",
-      new RegExp(`^Node.js ${version} is not supported; install Node.js 26 or later`),
-    );
-  }
-  assert.equal(runtimeTrouble(), undefined);
 });

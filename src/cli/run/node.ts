@@ -160,16 +160,8 @@ function stopped(running: RunningNode, timeoutMs: number): Promise<boolean> {
   });
 }
 
-const NODE_MAJOR_MIN = 26;
-
-/**
- * Why a node cannot run here, or undefined: it needs a tested Node.js, and a better-sqlite3 whose binary fits it. One
- * sentence is clearer than the stack, or the segmentation fault, that would follow.
- */
-export function runtimeTrouble(nodeVersion = process.versions.node): string | undefined {
-  if (Number.parseInt(nodeVersion, 10) < NODE_MAJOR_MIN) {
-    return `Node.js ${nodeVersion} is not supported; install Node.js ${NODE_MAJOR_MIN} or later`;
-  }
+/** Why a node cannot run here, or undefined. One sentence is clearer than the stack that would follow. */
+function runtimeTrouble(): string | undefined {
   try {
     loadSqlite();
     return undefined;

@@ -22,12 +22,18 @@ interface Library {
 
 let library: Library | undefined;
 
+const NODE_MAJOR_MIN = 26;
+
 const REMEDY =
   "better-sqlite3 has binaries for x64 and arm64, which on Linux need musl, or glibc 2.34 or later. " +
   "Elsewhere, install python3, make and g++, and run `npm run build-release` in its directory";
 
 /** Loads the library at the first call, so that a missing native part becomes an error with a remedy. */
 export function loadSqlite(): typeof Sqlite {
+  // On some older versions the library does not throw, but crashes the process.
+  const { node } = process.versions;
+  if (Number.parseInt(node, 10) < NODE_MAJOR_MIN)
+    throw new NoSqliteError(`Node.js ${node} is not supported; install Node.js ${NODE_MAJOR_MIN} or later`);
   try {
     library ??= load();
   } catch (error) {

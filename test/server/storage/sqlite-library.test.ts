@@ -40,6 +40,17 @@ test("where the binary does not load, the error has the reason and the remedy", 
   assert.throws(library.loadSqlite, /GLIBC_2.34 not found.*python3, make and g\+\+.*npm run build-release/);
 });
 
+test("an unsupported version of Node.js is refused before the binary is loaded", async (context) => {
+  const { library } = await installed('throw new Error("the binary was loaded")');
+  const { node: own } = process.versions;
+  const setVersion = (value: string) => Object.defineProperty(process.versions, "node", { value });
+  context.after(() => setVersion(own));
+  for (const version of ["20.19.0", "25.9.0"]) {
+    setVersion(version);
+    assert.throws(library.loadSqlite, { message: `Node.js ${version} is not supported; install Node.js 26 or later` });
+  }
+});
+
 test("no thread starts after the binary was removed", async () => {
   const { library, binary } = await installed("");
   library.loadSqlite();
