@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { ALL_RECORDS } from "../../src/core/replica/storage-keys.js";
 import { connect } from "../../src/server/storage/open.js";
 import { eventually } from "../eventually.js";
 import { eachOf, ProcessCluster } from "../process-cluster.js";
@@ -37,11 +38,20 @@ function flipTokens(file: string): number {
   return flips;
 }
 
-/** Flips a bit in the id of some large values, so that their rows name the values of other keys. */
+/**
+ * Flips a bit in the id of some large values, so that their rows name the values of other keys. Saved Merkle trees are
+ * large values too, and stay whole: a node would compute a lost one from the damaged records, and anti-entropy would then
+ * find the damage before the command does.
+ */
 function flipIds(file: string): void {
   const store = connect(file);
-  store.exec("UPDATE rows SET value = value + 1 WHERE typeof(value) = 'integer' AND value % 50 = 0");
+  const { changes } = store
+    .prepare(
+      "UPDATE rows SET value = value + 1 WHERE key >= ? AND key < ? AND typeof(value) = 'integer' AND value % 50 = 0",
+    )
+    .run(ALL_RECORDS.from, ALL_RECORDS.to);
   store.close();
+  assert.ok(changes > 0);
 }
 
 test("`murmur repair` rebuilds a store with keys out of order, and then every owner has every row", async () => {
