@@ -130,3 +130,17 @@ test("a less exact reading replaces the clock only if it contradicts it, and a s
   assert.equal(afterReading(7000, 100), 7_050_000);
   assert.equal(afterReading(9000, 900), undefined);
 });
+
+test("timestamps follow a clock that is a little ahead only after a quick response, and a step after a slow one too", () => {
+  const leadAfter = (aheadMs: number, roundTripMs: number) => {
+    const world = new SimWorld();
+    const clock = new ClusterClock(world);
+    clock.onRead(HOUR_MS, world.nowMs());
+    clock.onRead(HOUR_MS + aheadMs, world.nowMs() - roundTripMs);
+    return Math.round(clock.stampAt(clock.times()).timeUs / 1000) - HOUR_MS;
+  };
+  assert.equal(leadAfter(30, 400), 1);
+  assert.equal(leadAfter(90, 400), 1);
+  assert.equal(leadAfter(30, 2), 33);
+  assert.equal(leadAfter(5000, 400), 5401);
+});

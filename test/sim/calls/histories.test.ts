@@ -136,16 +136,21 @@ for (const offsetsMs of [
   });
 }
 
-test("the late response of a node whose clock is a little ahead does not make the next put wait for 200 ms", async () => {
-  const calls = Array.from({ length: 50 }, (_, index) =>
-    call("put", { key: index % 2, afterMs: 20, fates: index === 10 ? [{ requestMs: 600 }] : [] }),
-  );
-  for (const trace of await tracesOf([{ isWarm: true, calls }], [0, 30, 60])) {
-    const ends = [...trace.matchAll(/([\d.]+) {2}a\d+ ends: ok, stamped ([\d.]+)/g)];
-    assert.equal(ends.length, calls.length);
-    for (const [line, endedMs, stampMs] of ends) assert.ok(Number(stampMs) < Number(endedMs) + 100, line);
-  }
-});
+for (const [kind, fates] of Object.entries({
+  late: [{ requestMs: 600 }],
+  slow: [{ requestMs: 400 }, { requestMs: 900 }, { requestMs: 900 }],
+})) {
+  test(`the ${kind} response of a node whose clock is a little ahead does not make the next put wait`, async () => {
+    const calls = Array.from({ length: 50 }, (_, index) =>
+      call("put", { key: index % 2, afterMs: 20, fates: index % 10 === 5 ? fates : [] }),
+    );
+    for (const trace of await tracesOf([{ isWarm: true, calls }], [0, 30, 60])) {
+      const ends = [...trace.matchAll(/([\d.]+) {2}a\d+ ends: ok, stamped ([\d.]+)/g)];
+      assert.equal(ends.length, calls.length);
+      for (const [line, endedMs, stampMs] of ends) assert.ok(Number(stampMs) < Number(endedMs) + 100, line);
+    }
+  });
+}
 
 test("a history depends on nothing but its seed", async () => {
   for (let seed = 1; seed <= 5; seed++) {
