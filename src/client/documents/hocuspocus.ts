@@ -181,13 +181,14 @@ export class Murmur implements Extension {
 
 /**
  * Hocuspocus 4 handles one message of a connection at a time. The others wait in a queue that has no limit and that no hook
- * sees, so they are counted as they arrive, until the returned function is called.
+ * sees, so they are counted as they arrive, until the returned function is called. The update that is being stored does not
+ * count here, because a large one is no sign of an outage.
  */
 function limitQueue(connection: Connection, open: OpenDocument): () => void {
   const { handleMessage } = connection;
   let bytes = 0;
   connection.handleMessage = (message) => {
-    if (open.binding.unstoredBytes + open.queuedBytes > UNSTORED_BYTES_MAX) return sendAway(connection);
+    if (open.queuedBytes > UNSTORED_BYTES_MAX) return sendAway(connection);
     bytes += message.length;
     open.queuedBytes += message.length;
     handleMessage.call(connection, message);

@@ -233,6 +233,32 @@ describe("Hocuspocus", () => {
     await eventually(() => ada.users() === "ada" && eve.server.hocuspocus.getDocumentsCount() === 0);
   });
 
+  test("a writer stays connected while one update above the limit for outages is being stored", async (context) => {
+    const slow = newClient();
+    const { server, url } = await serve({}, { client: slow });
+    const typist = await typistAt(url, "large");
+    const recent = slow.bucket("recent");
+    const put = recent.put.bind(recent);
+    const { promise: isReleased, resolve: release } = Promise.withResolvers<void>();
+    const held = context.mock.method(recent, "put", async (...args: Parameters<typeof put>) => {
+      await isReleased;
+      return put(...args);
+    });
+    typist.text.insert(0, "y".repeat(17 * 2 ** 20));
+    await eventually(() => held.mock.callCount() > 0);
+    const [connection] = server.hocuspocus.documents.get("large")?.getConnections() ?? [];
+    assert.ok(connection);
+    const close = context.mock.method(connection.webSocket, "close");
+    const arrived = context.mock.method(connection, "handleMessage");
+    typist.text.insert(0, "z");
+    await eventually(() => arrived.mock.callCount() > 0);
+    arrived.mock.restore();
+    release();
+    assert.equal(close.mock.callCount(), 0);
+    await eventually(() => typist.isIdle);
+    assert.equal((await stored("large")).slice(0, 2), "zy");
+  });
+
   test("in an outage nothing is acknowledged and nothing opens empty; afterwards all goes on", async (context) => {
     context.mock.method(console, "error", () => {});
     const cutOff = newClient();
