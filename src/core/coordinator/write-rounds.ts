@@ -198,7 +198,8 @@ export class WriteRounds {
     const onTicked = (ticked: Stamp | undefined) => {
       if (this.calls.isFinished) return;
       if (ticked === undefined) return this.host.fail("disk-full", cannotStamp(deps.self));
-      this.arrivalUs ??= ticked.timeUs <= hybridClock.last.timeUs ? ticked.timeUs : undefined;
+      // A stamp above an insane one has another actor, and says nothing about the order of this clock's stamps.
+      this.arrivalUs ??= ticked.actor === hybridClock.actor ? ticked.timeUs : undefined;
 
       let placeUs = dated?.placeUs(ticked.timeUs, seenUs);
       if (dated === undefined && ageOnArrivalMs > 0)

@@ -71,6 +71,19 @@ test("a retry leaves a later value, although its first attempt was never stored"
   assert.equal(read().text, "newer");
 });
 
+test("a put with an old context replaces what its node has stamped before the clock was set back", () => {
+  const { cluster, read } = clusterOf({ nodes: 1, replication: 1 });
+  cluster.nodeClock("n1").jump(60_000);
+  cluster.run(5000);
+  const seen = cluster.write("n1", { ...TIMED, op: put("seen") });
+  cluster.run(100);
+  assert.ok(seen.ok && cluster.write("n1", { ...TIMED, op: put("unseen") }).ok);
+
+  cluster.nodeClock("n1").jump(-60_000);
+  assert.ok(cluster.write("n1", { ...TIMED, op: put("last"), context: seen.context }).ok);
+  assert.equal(read().text, "last");
+});
+
 test("a copy of a write is no lost update, and counts none twice", () => {
   const { cluster, call, read, losses } = clusterOf();
   assert.ok(cluster.write("n1", call(put("old"))()).ok);
