@@ -408,7 +408,8 @@ export const CORE_LIMITS = {
     SECOND_MS,
     1,
     HOUR_MS,
-    "the wait after the disk has failed to store a repaired record; it doubles with each further failure",
+    "the wait after the disk has failed to store a repaired record, which doubles with each further failure; " +
+      "also the wait between reads of a corrupt record that may be the last copy of a write",
   ),
   recordRepairRetryMsMax: limit(
     10 * MINUTE_MS,

@@ -9,7 +9,7 @@
 import { bytesToMapKey, copyOf } from "../../util/bytes.js";
 import { Trampoline } from "../../util/trampoline.js";
 import type { Actor } from "../crdt/stamp.js";
-import type { NodeId } from "../ports.js";
+import type { Cancel, NodeId } from "../ports.js";
 import { ResponseAges } from "../replica/entry-age.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import type { RecordRepairResult } from "../replica/replica.js";
@@ -70,6 +70,10 @@ interface Damaged {
   readonly storageKey: Uint8Array;
   /** The incarnation in which the damage was found: later ones have not changed the record. */
   readonly actor: Actor;
+  /** How often it was read again because it may be the last copy of a write. */
+  rereads: number;
+  /** Defined while it waits to be read again. */
+  cancelReread?: Cancel | undefined;
 }
 
 /** A repaired record that the disk did not store. */
@@ -82,14 +86,20 @@ interface FailedWrite {
 
 /** After this many failed writes of one record the whole store is rebuilt. */
 const FAILED_WRITES_MAX = 5;
+/** A record that may be the last copy of a write is given up only after this many further reads have failed. */
+const REREADS_MAX = 3;
 
 /**
  * Replaces damaged records with the state of the other replicas, one record at a time.
  *
  * Until then reads and writes of the record fail; it is never reported as absent, and never overwritten. It is replaced
- * only when N-W+1 replicas have responded, as for a node with an empty disk (core/replica/readiness.ts): then no
+ * when N-W+1 ready replicas have responded, as for a node with an empty disk (core/replica/readiness.ts): then no
  * acknowledged write can be missing. A record that cannot be repaired now is tried again when it is next read. A record
  * that can be read after all is left as it is, because writes acknowledged since may be unknown to the others.
+ *
+ * If all others have responded but too few are ready, the record may be the last copy of an acknowledged write, and a
+ * read error may pass. So it is first read again for some seconds. It cannot wait until the others are ready, because
+ * their rebuild waits for this record.
  *
  * A change that this node has stamped in the lost record, but not acknowledged, may still be on its way and come back.
  * A new change by the same actor would seem to include it. So the node first renews its incarnation, and stays ready.
@@ -119,6 +129,7 @@ export class RecordRepair {
 
   stop(): void {
     this.damageLog.stop();
+    for (const { cancelReread } of this.waiting.values()) cancelReread?.();
   }
 
   /** A record could not be read. */
@@ -130,7 +141,8 @@ export class RecordRepair {
     if (clock.nowMs() < (failure?.retryAtMs ?? 0)) return;
     if (!this.waiting.has(mapKey)) {
       // The key is copied, because it may be a view of a whole scan.
-      this.waiting.set(mapKey, { storageKey: copyOf(storageKey), actor: failure?.actor ?? hybridClock.actor });
+      const actor = failure?.actor ?? hybridClock.actor;
+      this.waiting.set(mapKey, { storageKey: copyOf(storageKey), actor, rereads: 0 });
       this.damageLog.add(storageKey);
     }
     this.next();
@@ -140,16 +152,16 @@ export class RecordRepair {
   onSound(storageKey: Uint8Array): void {
     if (this.waiting.size === 0 && this.failed.size === 0) return;
     const mapKey = bytesToMapKey(storageKey);
+    this.waiting.get(mapKey)?.cancelReread?.();
     this.waiting.delete(mapKey);
     this.failed.delete(mapKey);
   }
 
   private next(): void {
     if (this.isRunning) return;
-    const [first] = this.waiting;
-    if (first === undefined) return;
+    const damaged = this.waiting.values().find(({ cancelReread }) => cancelReread === undefined);
+    if (damaged === undefined) return;
     this.isRunning = true;
-    const [, damaged] = first;
     const { entryAges, latticeOf, limits, readiness, ring } = this.deps;
     const responseAges = new ResponseAges(entryAges, latticeOf(bucketIn(damaged.storageKey)));
     const placement = placementIn(damaged.storageKey);
@@ -160,9 +172,24 @@ export class RecordRepair {
       const synced = new Set([...responses.keys(), ...givenUp]);
       const isCovered = readiness.isCovered(placement, partition, { synced, ready });
       // If there is no other replica, the record stays an error: "absent" would be wrong.
-      if (responses.size > 0 && isCovered && this.isWaiting(damaged)) this.replace(damaged, responses, responseAges);
-      else this.done(damaged);
+      if (responses.size === 0 || !isCovered || !this.isWaiting(damaged)) return this.done(damaged);
+
+      const mayBeLastCopy = !readiness.isCovered(placement, partition, { synced: ready, ready });
+      if (mayBeLastCopy && damaged.rereads < REREADS_MAX) this.rereadLater(damaged);
+      else this.replace(damaged, responses, responseAges);
     });
+  }
+
+  /** Other records are repaired meanwhile. A read that succeeds ends the repair of this one, through `onSound`. */
+  private rereadLater(damaged: Damaged): void {
+    const { clock, limits, replica } = this.deps;
+    damaged.cancelReread = clock.after(limits.recordRepairRetryMs, () => {
+      damaged.cancelReread = undefined;
+      damaged.rereads++;
+      replica.read([damaged.storageKey]);
+      this.next();
+    });
+    this.goOn();
   }
 
   private replace(damaged: Damaged, responses: ReadonlyMap<NodeId, RecordResponse>, responseAges: ResponseAges): void {
@@ -221,6 +248,10 @@ export class RecordRepair {
 
   private done(damaged: Damaged): void {
     if (this.isWaiting(damaged)) this.waiting.delete(bytesToMapKey(damaged.storageKey));
+    this.goOn();
+  }
+
+  private goOn(): void {
     this.isRunning = false;
     this.steps.run(() => this.next());
   }

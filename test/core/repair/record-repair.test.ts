@@ -12,8 +12,8 @@ import { ALL_RECORDS, keyIn } from "../../../src/core/replica/storage-keys.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { equalBytes, utf8 } from "../../../src/util/bytes.js";
 
-function counters(seed: string, syncIntervalMs = 3_000_000): SimCluster {
-  const limits = { syncIntervalMs, hintRowsMax: 0, recordRepairRetryMs: 100 };
+function counters(seed: string, syncIntervalMs = 3_000_000, recordRepairRetryMs = 100): SimCluster {
+  const limits = { syncIntervalMs, hintRowsMax: 0, recordRepairRetryMs };
   const cluster = new SimCluster({ seed, nodes: 3, bucket: { type: "counter" }, limits });
   cluster.startAll();
   return cluster;
@@ -141,4 +141,44 @@ test("the log names the first damaged row with its place, and sums up the others
   cluster.run(180_000);
   assert.equal(lines().length, 2);
   assert.match(lines()[1] as string, /in the last minute 3 damaged records were found, and 3 were replaced/);
+});
+
+/** n1 and n3 acknowledge an addition of 5 that n2 misses. Then n3 loses its disk, and n1 cannot read the record. */
+function withLastCopyUnreadable(before: number): { cluster: SimCluster; recover: () => void } {
+  const cluster = counters("last copy", undefined, 1000);
+  if (before > 0) add(cluster, "n1", utf8("ada"), before, "ALL");
+  cluster.crash("n2", "kept");
+  add(cluster, "n1", utf8("ada"), 5);
+  cluster.run(5000);
+  const disk = cluster.disk("n1");
+  const [storageKey] = disk.keys(ALL_RECORDS.from, ALL_RECORDS.to, 1) as [Uint8Array];
+  disk.damage(storageKey);
+  cluster.crash("n3", "lost");
+  cluster.wipe("n3");
+  for (const node of ["n2", "n3"]) cluster.start(node);
+  cluster.run(500);
+  cluster.member("n1").read({ ...ONE, key: utf8("ada") }, () => {});
+  cluster.run(1000);
+  return { cluster, recover: () => (disk.unreadable as Set<string>).clear() };
+}
+
+for (const [other, before] of [
+  ["nothing", 0],
+  ["an older state", 2],
+] as const) {
+  test(`a passing read error does not replace the last copy of a write by ${other} while a replica rebuilds`, () => {
+    const { cluster, recover } = withLastCopyUnreadable(before);
+    recover();
+    cluster.runUntil(() => cluster.member("n3").describe().rebuilding === 0);
+    assert.equal(countAt(cluster, "n3", utf8("ada"), "ALL"), before + 5);
+    assert.equal(repairedAt(cluster, "n1"), 0);
+  });
+}
+
+test("a record that stays unreadable is replaced, so that the rebuilding replica that waits for it gets ready", () => {
+  const { cluster } = withLastCopyUnreadable(2);
+  cluster.run(8000);
+  assert.equal(repairedAt(cluster, "n1"), 1);
+  assert.equal(cluster.member("n3").describe().rebuilding, 0);
+  assert.equal(countAt(cluster, "n3", utf8("ada"), "ALL"), 2);
 });

@@ -38,6 +38,12 @@ export const SYNC_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: "repair-gives-up-last-copy",
+    defect: "a record that could not be read is replaced at once, although too few of the other replicas are ready",
+    killedBy: ["core/repair/record-repair.test", "a passing read error does not replace the last copy"],
+    edits: [{ file: "core/repair/record-repair.js", find: "damaged.rereads < REREADS_MAX", replace: "false" }],
+  },
+  {
     name: "sync-stamps-anew",
     defect: "a row that a sync moves gets a higher stamp",
     killedBy: ["core/repair/sync.test", "a node that was down gets each row once"],
