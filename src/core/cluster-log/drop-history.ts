@@ -37,5 +37,6 @@ export function isEndedByDrop({ topology, history, logId }: ClusterState, stored
 export function stepsOf(command: Command): number {
   if (command.kind === "drop-bucket") return 2;
   if (command.kind === "bucket") return command.placementInFile === undefined ? 2 : 0;
+  if (command.kind === "convert") return command.to === "switch" ? 2 : 1;
   return ["plan", "next", "cancel", "alter", "override"].includes(command.kind) ? 1 : 0;
 }

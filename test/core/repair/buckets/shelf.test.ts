@@ -37,6 +37,18 @@ class Scene extends SimCluster {
     this.order({ kind: "bucket", name, settings: { ...this.config.defaults, ...settings }, isDisposable: true }, at);
   }
 
+  /** Begins the conversion of a bucket with the default settings, which the leader then takes through its phases. */
+  beginConversion(name: string): void {
+    const bucket = { settings: this.config.defaults, placement: 0 };
+    assert.deepEqual(propose(this, "n1", { kind: "convert", name, to: "prepare", bucket }), { kind: "done" });
+  }
+
+  convert(name: string): void {
+    this.beginConversion(name);
+    this.runUntil(() => stateOf(this, "n1").buckets.get(name)?.settings.isAgreed === true);
+    this.run(1000);
+  }
+
   put(key: string, level: Level = "ALL", at = "n1", expiresAtMs?: number): boolean {
     const op = { kind: "put", contentType: "", value: utf8("book"), expiresAtMs } as const;
     return this.write(at, { bucket: BUCKET, key: utf8(key), op, context: EMPTY_CONTEXT, level, timeoutMs: 1000 }).ok;
@@ -143,6 +155,23 @@ test("a hint that is the only copy of a write is shelved when a creation has ove
   );
 });
 
+test("a drop deletes the rows and hints of its bucket, although another bucket was converted in its lifetime", () => {
+  const scene = new Scene();
+  // A walk back through the history that miscounts ends at one of these earlier commands.
+  for (const name of ["first", "second", "third"]) scene.create(name, {});
+  scene.create(BUCKET);
+  scene.convert("first");
+  scene.crash("n3");
+  scene.fill("QUORUM");
+  scene.run(3000);
+  assert.equal(scene.member("n1").hints()[0]?.hints, 30);
+
+  scene.order(scene.member("n1").dropCommand(BUCKET));
+  scene.start("n3");
+  for (const id of scene.ids) assert.deepEqual(scene.records(id), [0, 0]);
+  assert.equal(scene.member("n1").hints()[0]?.hints ?? 0, 0);
+});
+
 test("a node whose note of a bucket is damaged still reports the bucket's rows", () => {
   const scene = new Scene();
   scene.fill();
@@ -189,6 +218,10 @@ test("the history tells the step of each command", () => {
   settle(scene);
   scene.order(planOf(scene, "n1", [...scene.ids]));
   settle(scene);
+  scene.create("plain", {});
+  scene.beginConversion("plain");
+  scene.order({ kind: "convert", name: "plain", to: "abandon", reason: "the operator gave up" });
+  scene.convert("plain");
   const { history, topology } = stateOf(scene, "n1");
   const step = history.reduce((sum, entry) => sum + ("decision" in entry ? stepsOf(entry.decision) : 0), 1);
   assert.equal(step, topology.step);
