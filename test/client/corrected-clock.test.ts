@@ -131,16 +131,17 @@ test("a less exact reading replaces the clock only if it contradicts it, and a s
   assert.equal(afterReading(9000, 900), undefined);
 });
 
-test("timestamps follow a clock that is a little ahead only after a quick response, and a step after a slow one too", () => {
-  const leadAfter = (aheadMs: number, roundTripMs: number) => {
-    const world = new SimWorld();
-    const clock = new ClusterClock(world);
-    clock.onRead(HOUR_MS, world.nowMs());
-    clock.onRead(HOUR_MS + aheadMs, world.nowMs() - roundTripMs);
-    return Math.round(clock.stampAt(clock.times()).timeUs / 1000) - HOUR_MS;
-  };
-  assert.equal(leadAfter(30, 400), 1);
-  assert.equal(leadAfter(90, 400), 1);
-  assert.equal(leadAfter(30, 2), 33);
-  assert.equal(leadAfter(5000, 400), 5401);
+test("the response to a write moves timestamps ahead after a step, and asks for a new reading after a small difference", () => {
+  const world = new SimWorld();
+  const clock = new ClusterClock(world);
+  const leadMs = () => Math.round(clock.stampAt(clock.times()).timeUs / 1000) - HOUR_MS;
+  clock.onRead(HOUR_MS, world.nowMs());
+  for (const aheadMs of [30, 90]) {
+    assert.equal(clock.onWriteRead(HOUR_MS + aheadMs, world.nowMs() - 400), false);
+    assert.equal(leadMs(), 1);
+  }
+  clock.onRead(HOUR_MS + 90, world.nowMs() - 60);
+  assert.equal(leadMs(), 151);
+  clock.onWriteRead(HOUR_MS + 5000, world.nowMs() - 400);
+  assert.equal(leadMs(), 5401);
 });

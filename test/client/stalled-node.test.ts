@@ -81,7 +81,7 @@ class Scene {
       nodeLimits: new NodeLimits(CLIENT_LIMITS, world),
       retries: new TokenBucket(CLIENT_LIMITS.retryTokensMax),
       hedges: new TokenBucket(CLIENT_LIMITS.hedgeTokensMax),
-      clock: { onRead: () => true, onLateRead: () => true, nowUs: () => undefined },
+      clock: { onWriteRead: () => true, onLateRead: () => true, nowUs: () => undefined },
       underWay: new TransientSet(),
       admit() {},
       drain: new Drain(),
