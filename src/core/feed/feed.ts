@@ -241,7 +241,7 @@ class Reader {
         "disks or members have changed, and the present ones cannot tell all that happened since then",
       );
     }
-    if (isForeign(cursor, round)) return this.refuseForeign(round, missing);
+    if (isForeign(cursor, round)) return this.refuseForeign(cursor, round, missing);
     if (this.busyNodes.length === 0) {
       this.busyNodes = busyNodesOf(round, this.limit, this.replicas, this.share);
       if (this.busyNodes.length > 0) return this.ask();
@@ -249,10 +249,15 @@ class Reader {
     this.readKeys(cursor, round, isCutOff(round) ? cutOffFailure(round, missing) : undefined);
   }
 
-  /** The cursor must not move, or it would seem to be of this cluster. But a node that was not read may yet know it. */
-  private refuseForeign(round: Round, missing: ReadonlyMap<NodeId, string>): void {
+  /**
+   * The cursor must not move, or it would seem to be of this cluster. But a node that was not read may yet know it. So may
+   * one that is down, if all that have replied may have joined since.
+   */
+  private refuseForeign(cursor: Cursor, round: Round, missing: ReadonlyMap<NodeId, string>): void {
+    const isNamed = (node: NodeId) => placeOf(cursor, node) !== undefined;
+    const namesOnlyMissing = missing.keys().some(isNamed) && !round.pages.keys().some(isNamed);
     if (isCutOff(round)) this.fail(cutOffFailure(round, missing));
-    else if (this.hasUnreadNode)
+    else if (this.hasUnreadNode || namesOnlyMissing)
       this.abort("unavailable", `no node that has answered knows this cursor, and ${reasonsIn(missing)}`);
     else this.expire("it is from another cluster, or all disks have been replaced since");
   }

@@ -153,6 +153,26 @@ test("the cursor of another cluster expires, though its mark is above the horizo
   assert.deepEqual(reader.catchUp(), ["cursor-expired"]);
 });
 
+test("a cursor does not count as foreign while all nodes that it names are down", () => {
+  const [small, large] = [2, 5].map((nodes) => {
+    const cluster = new FeedCluster({ seed: nodes, nodes, replication: 2, bucket: {} });
+    cluster.run(nodes * 10);
+    cluster.follow(altered(cluster.topology, [{ kind: "feed-on", bucket: BUCKET }], 0));
+    cluster.run(5000);
+    return cluster;
+  }) as [FeedCluster, FeedCluster];
+  // To n3, n4 and n5, this is like a cursor from before they have joined.
+  const reader = new Follower(large);
+  reader.cursor = new Follower(small).cursor;
+  reader.at = "n3";
+  for (const node of small.ids) large.crash(node);
+  large.run(5000);
+  assert.deepEqual(reader.catchUp(), ["unavailable"]);
+  large.start("n1");
+  large.run(5000);
+  assert.deepEqual(reader.catchUp(), ["cursor-expired"]);
+});
+
 test("new disks repeat the changes since the mark, deletes of old values among them, but no old values", () => {
   const cluster = new FeedCluster();
   const reader = new Follower(cluster);
