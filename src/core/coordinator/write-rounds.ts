@@ -198,7 +198,7 @@ export class WriteRounds {
     const onTicked = (ticked: Stamp | undefined) => {
       if (this.calls.isFinished) return;
       if (ticked === undefined) return this.host.fail("disk-full", cannotStamp(deps.self));
-      // A stamp above an insane one has another actor, and says nothing about the order of this clock's stamps.
+      // A stamp of another actor, such as one above an insane stamp, says nothing about the order of this actor's stamps.
       this.arrivalUs ??= ticked.actor === hybridClock.actor ? ticked.timeUs : undefined;
 
       let placeUs = dated?.placeUs(ticked.timeUs, seenUs);

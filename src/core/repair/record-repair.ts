@@ -186,7 +186,8 @@ export class RecordRepair {
     damaged.cancelReread = clock.after(limits.recordRepairRetryMs, () => {
       damaged.cancelReread = undefined;
       damaged.rereads++;
-      replica.read([damaged.storageKey]);
+      // The record may be one that this node is handing over, and no longer owns.
+      replica.read([damaged.storageKey], true);
       this.next();
     });
     this.goOn();
