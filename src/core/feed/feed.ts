@@ -52,6 +52,7 @@ const FAR_PATIENCE_SHARE = 0.5;
 const RESERVE_SHARE = 0.05;
 /** The pause before a node that has not begun its journal of a new feed is asked again. */
 const UNHEARD_PAUSE_MS = 20;
+const OTHER_FEED = "the feed has been switched off since, or its bucket dropped";
 /** How long an empty page is held back if a node was not read, because its reader will ask again at once. */
 const UNREAD_PAUSE_MS = 100;
 /**
@@ -187,12 +188,12 @@ class Reader {
       const detail = `the bucket ${name} has no feed: \`murmur bucket set ${name} --feed on\` switches it on`;
       return this.finish(refused("no-feed", detail));
     }
-    if (cursor !== undefined && cursor.feed !== feed)
-      return this.expire("the feed has been switched off since, or its bucket dropped");
+    if (cursor !== undefined && cursor.feed !== feed && this.hasHeardOfFeed(cursor)) return this.expire(OTHER_FEED);
     // The mark is taken from this node's clock.
     const refusal = refusalToStamp(many, { bucket, level: "QUORUM" });
     if (refusal !== undefined) return this.fail(refusal);
-    if (cursor?.survivors !== undefined) return this.continueSurvivors(cursor, cursor.survivors);
+    if (cursor?.feed === feed && cursor.survivors !== undefined)
+      return this.continueSurvivors(cursor, cursor.survivors);
     const begunUs = many.entryAges.nowUs();
     const markUs = cursor?.mark.timeUs ?? begunUs;
     const share = cursor === undefined ? 0 : this.share;
@@ -220,6 +221,7 @@ class Reader {
   private onReplies(feed: number, begunUs: number, all: AllReplies<"journal-read">): void {
     const { many } = this.deps;
     const { cursor } = this;
+    if (cursor !== undefined && cursor.feed !== feed) return this.refuseUnheardFeed(cursor, all);
     const pages = new Map<NodeId, JournalPage>();
     const missing = new Map(all.missing);
     for (const [node, reply] of all.replies) {
@@ -247,6 +249,16 @@ class Reader {
       if (this.busyNodes.length > 0) return this.ask();
     }
     this.readKeys(cursor, round, isCutOff(round) ? cutOffFailure(round, missing) : undefined);
+  }
+
+  private hasHeardOfFeed(cursor: Cursor): boolean {
+    return cursor.feed <= (this.deps.everyNode.ring.topology.lastFeatureNumber ?? 0);
+  }
+
+  /** This node may have missed the beginning of the cursor's feed, unless a majority is at its topology version. */
+  private refuseUnheardFeed(cursor: Cursor, { replies, nodes }: AllReplies<"journal-read">): void {
+    if (2 * replies.size > nodes.length && !this.hasHeardOfFeed(cursor)) this.expire(OTHER_FEED);
+    else this.abort("unavailable", "this node had not heard of the feed of this cursor yet: ask again");
   }
 
   /**

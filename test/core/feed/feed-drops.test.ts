@@ -8,7 +8,7 @@ import type { Topology } from "../../../src/core/ring/topology.js";
 import { BUCKET, FeedCluster, Follower } from "./feed-cluster.js";
 
 /** Drops a declared bucket, whose feed begins anew. The log names features by public names, and nodes by stored ones. */
-function drop(cluster: FeedCluster, name: string): void {
+function drop(cluster: FeedCluster, name: string, ids = cluster.ids): void {
   const renamed = (topology: Topology, nameOf: (bucket: string) => string): Topology => ({
     ...topology,
     features: new Map([...(topology.features ?? [])].map(([bucket, features]) => [nameOf(bucket), features])),
@@ -17,7 +17,10 @@ function drop(cluster: FeedCluster, name: string): void {
   const state = { topology, buckets: new Map() } as Partial<ClusterState> as ClusterState;
   const command = { kind: "drop-bucket", name, isAgreed: false, placement: 0, isDeclared: true } as const;
   const next = effectOfDrop(state, command, 0).topology as Topology;
-  cluster.follow(renamed(next, (bucket) => storedNameOf(next.drops, bucket)));
+  cluster.follow(
+    renamed(next, (bucket) => storedNameOf(next.drops, bucket)),
+    ids,
+  );
 }
 
 test("a reader whose first request meets a drop may ask again, and only a cursor expires", () => {
@@ -37,6 +40,20 @@ test("a reader whose first request meets a drop may ask again, and only a cursor
   );
   assert.ok(reader.ask({ after: undefined }).ok);
   assert.deepEqual(reader.catchUp(), ["cursor-expired"]);
+});
+
+test("a node that has missed a drop does not end a cursor of the new feed, and a majority that never had it does", () => {
+  const cluster = new FeedCluster();
+  cluster.network.partition([["n1", "n2"], ["n3"]]);
+  drop(cluster, BUCKET, ["n1", "n2"]);
+  cluster.run(5000);
+  const reader = new Follower(cluster);
+  reader.at = "n3";
+  assert.deepEqual(reader.catchUp(), ["unavailable"]);
+
+  const other = new Follower(new FeedCluster());
+  other.cursor = reader.cursor;
+  assert.deepEqual(other.catchUp(), ["cursor-expired"]);
 });
 
 test("the drop of another bucket ends no cursor, though a disk is replaced too", () => {
