@@ -22,6 +22,11 @@ export const PRECISION_MS = 3;
 const RESTARTS_AHEAD_MS = 300;
 
 export class ClockHistory implements RunTime {
+  /**
+   * How far the clock of a cluster's only member has jumped ahead. "A single node goes on", and "if all clocks jump",
+   * values expire early and for good (docs/guarantees.md).
+   */
+  loneLeadMs = 0;
   private readonly spans = new Map<NodeId, Span[]>();
   private readonly setbacks: { readonly node: NodeId; readonly atMs: number; readonly isFar: boolean }[] = [];
   private readonly restartsMs: number[] = [];
@@ -37,6 +42,8 @@ export class ClockHistory implements RunTime {
     this.look();
     this.cluster.nodeClock(node).jump(byMs);
     this.afterChange(node);
+    if (this.cluster.members.every((member) => member === node))
+      this.loneLeadMs = Math.max(this.loneLeadMs, this.offsetMs(node));
   }
 
   /**
