@@ -24,14 +24,19 @@ const LOADS: Readonly<Record<string, string>> = {
   "shared-10": "transfers among 10 of 20 keys",
   ...Object.fromEntries(CALLS.map(({ name, text }) => [name, text])),
 };
-/** The README has these everyday calls, and all those in which Cassandra is ahead. */
+/** The README has these everyday calls, and all those with a ratio below 1, even if that is within the noise. */
 const HEADLINE_CALLS = ["get", "get-many", "put", "increment"];
 /** Two clusters of one build can differ by this share in every round. */
 const NOISE = 0.05;
 const PERCENTILES = ["p50 ms", "p99 ms", "p99.9 ms"];
-const TAIL_HEADS = [...PERCENTILES, "p99.9, least", "p99.9, most", "additional reads, %"];
+const TAIL_HEADS = [...PERCENTILES, "p99.9, least", "p99.9, most", "additional requests, %"];
 /** The bench `tail` has these rows for each fault, in this order. */
-const SIDES = ["without hedging", "with hedging", "no database (the floor)"];
+const sidesOf = (calls: string): string[] => [
+  `${calls} without hedging`,
+  `${calls} with hedging`,
+  "no database (the floor)",
+];
+const SIDES_PER_FAULT = 3;
 /** Of each of these, less is better. */
 const FOOTPRINT = {
   "written, new": "write amplification of a new value",
@@ -57,7 +62,6 @@ export const SECTIONS: Readonly<Record<string, Section>> = {
     ...sectionOf("calls", (calls) => comparison(CASSANDRA, ratesOf(calls, CASSANDRA))),
     headline: ({ calls }) => headlineCalls(calls),
   },
-  "mild-faults": sectionOf("mild-faults", tailTable),
   neighbours: sectionOf("neighbours", neighboursTable),
   size: sectionOf("size", (size) => `${comparison(CASSANDRA, ratesOf(size, CASSANDRA))}\n${footprintTable(size)}`),
   agreed: {
@@ -123,7 +127,7 @@ function footprintTable(size: Saved): string {
 export function headlineCalls(calls: Saved): string {
   const rows = ratesOf(calls, CASSANDRA).flatMap(({ load, ours, theirs, ratio }) => {
     const leader = leaderOf(ratio, CASSANDRA);
-    const isShown = leader === CASSANDRA || HEADLINE_CALLS.some((name) => LOADS[name] === load);
+    const isShown = ratio.median < 1 || HEADLINE_CALLS.some((name) => LOADS[name] === load);
     return isShown ? [[load, ours, theirs, ratio.median, leader]] : [];
   });
   if (rows.length === 0) throw new Unfit("calls: no row counts");
@@ -135,35 +139,48 @@ function roughly(cell: Cell): string {
   return Number(typeof cell === "object" ? cell.median : cell).toLocaleString("en-US", { maximumSignificantDigits: 2 });
 }
 
+function isOfPuts({ side }: Row): boolean {
+  return String(side).startsWith("puts");
+}
+
 function tailCells(row: Row, index: number): Cell[] {
   const { least, most } = (row["p99.9 ms"] ?? {}) as Partial<Spread>;
-  const side = `${String(row.side).startsWith("puts") ? "puts, " : ""}${SIDES[index % SIDES.length]}`;
+  const side = sidesOf(isOfPuts(row) ? "puts" : "gets")[index % SIDES_PER_FAULT];
   return [side, ...PERCENTILES.map((name) => row[name]), least, most, row["extra reads %"]];
 }
 
 function tailTable({ rows }: Saved): string {
-  const cells = rows.map((row, index) => [index % SIDES.length === 0 ? row.fault : "", ...tailCells(row, index)]);
-  return tableOf(["fault", "reads", ...TAIL_HEADS], cells);
+  const cells = rows.map((row, index) => [index % SIDES_PER_FAULT === 0 ? row.fault : "", ...tailCells(row, index)]);
+  return tableOf(["fault", "calls", ...TAIL_HEADS], cells);
 }
 
 export function headlineTail({ rows, measured }: Saved): string {
-  const [unhedged, hedged] = rows.filter(
-    ({ fault, side }) => fault === FAULT_TEXTS.stall && !String(side).startsWith("puts"),
-  );
-  if (!unhedged?.["p99.9 ms"] || !hedged?.["p99.9 ms"]) throw new Unfit("tail: there are too few reads for a p99.9");
-  const [withoutMs, withMs] = [unhedged, hedged].map((row) => roughly(row["p99.9 ms"]));
+  const stalled = rows.filter(({ fault }) => fault === FAULT_TEXTS.stall);
+  const gets = gainOf(stalled.filter((row) => !isOfPuts(row)));
+  const puts = gainOf(stalled.filter(isOfPuts));
   return (
     `While ${FAULT_TEXTS.stall}, the slowest get in a thousand takes\n` +
-    `**${withoutMs} ms** without hedging and **${withMs} ms** with it, for ${roughly(hedged["extra reads %"])} % more reads\n` +
+    `**${gets.withoutMs} ms** without hedging and **${gets.withMs} ms** with it, for ${gets.extraPercent} % more reads. ` +
+    "The client hedges puts too,\n" +
+    `which takes theirs from ${puts.withoutMs} ms to ${puts.withMs} ms\n` +
     `([${measured.version} on ${counted(measured.cores, "core")}](docs/speed.md#tail-latency-and-hedged-reads)).\n`
   );
+}
+
+function gainOf([unhedged, hedged]: readonly Row[]): Record<"withoutMs" | "withMs" | "extraPercent", string> {
+  if (!unhedged?.["p99.9 ms"] || !hedged?.["p99.9 ms"]) throw new Unfit("tail: there are too few calls for a p99.9");
+  return {
+    withoutMs: roughly(unhedged["p99.9 ms"]),
+    withMs: roughly(hedged["p99.9 ms"]),
+    extraPercent: roughly(hedged["extra reads %"]),
+  };
 }
 
 function withRange(cell: Cell): Cell {
   return typeof cell === "object" ? `${roughly(cell)} (${roughly(cell.least)} to ${roughly(cell.most)})` : cell;
 }
 
-/** The bench also runs the last release, whose rows are not published. */
+/** The bench may also have run the last release, whose rows are not published. */
 export function neighboursTable({ columns, rows }: Saved): string {
   const heads = columns.slice(2).map(({ name }) => name);
   const ours = rows.filter(({ build }) => build === THIS_BUILD.name);

@@ -39,7 +39,8 @@ test("a section needs full runs of one committed build on a quiet machine, whate
   const save = (name: string, value: object) => writeFileSync(join(folder, `${name}.json`), JSON.stringify(value));
   const names = ["neighbours", "size"] as const;
   assert.throws(() => resultsIn(folder, names), /neighbours: there is no result/);
-  for (const name of names) save(name, { ...result, command: `npm run bench -- ${name} --rounds 3`, hasFailed: true });
+  for (const name of names)
+    save(name, { ...result, command: `npm run bench -- ${name} --stores none --rounds 3`, hasFailed: true });
   assert.deepEqual(Object.keys(resultsIn(folder, names)), names);
   assert.ok(isCurrent(folder, "neighbours", measured));
   assert.ok(!isCurrent(folder, "size", measured), "a run with other options is measured again");
@@ -100,17 +101,20 @@ test("the README tells wins, ties and losses, and no figure that does not count"
     "| a get | 120 | 100 | 1.60 | MurmurDB |",
     "| a put | 120 | 100 | 1.12 | within the noise |",
     "| a batch of ten puts | 120 | 100 | 0.70 | Cassandra |",
+    "| appending a cell to a row | 120 | 100 | 0.96 | within the noise |",
     "",
   ]);
 
-  const tails = [180, 57.9].map((ms) => ({
+  const tails = [180, 57.9, 190, 71].map((ms, index) => ({
     fault: FAULT_TEXTS.stall,
+    side: index < 2 ? "hedge" : "puts, hedge",
     "p99.9 ms": spreadOf([ms]),
     "extra reads %": 2.64,
   }));
   assert.match(headlineTail({ ...result, rows: tails }), /180 ms\W+without hedging and \W+58 ms\W+with it, for 2\.6 %/);
+  assert.match(headlineTail({ ...result, rows: tails }), /puts too,\s+which takes theirs from 190 ms to 71 ms/);
   const short = tails.map((row) => ({ ...row, "p99.9 ms": undefined }));
-  assert.throws(() => headlineTail({ ...result, rows: short }), /too few reads/);
+  assert.throws(() => headlineTail({ ...result, rows: short }), /too few calls/);
 });
 
 test("refused runs are repeated up to a bound, and counted", async () => {
