@@ -7,7 +7,6 @@ import { type Circumstances, type Result, UNKNOWN_BUILD } from "../shared/report
 /** The options of each bench. A figure that is not worth the time of measuring it again does not belong here. */
 export const PUBLISHED = {
   tail: "",
-  neighbours: "--stores none --rounds 3",
   calls: "--stores cassandra",
   size: "--stores cassandra --from 1000000",
   agreed: "--stores etcd --rows cas-new,put-sustained",

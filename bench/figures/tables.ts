@@ -3,7 +3,6 @@
 import { FAULT_TEXTS } from "../../src/cli/bench/own-cluster.js";
 import { counted } from "../../src/cli/output/terminal.js";
 import { CALLS } from "../calls/calls.js";
-import { HEAVY_LOADS } from "../neighbours/loads.js";
 import { THIS_BUILD } from "../release/builds.js";
 import { type Cell, numberText, type Row } from "../shared/report.js";
 import type { Spread } from "../shared/spread.js";
@@ -62,7 +61,6 @@ export const SECTIONS: Readonly<Record<string, Section>> = {
     ...sectionOf("calls", (calls) => comparison(CASSANDRA, ratesOf(calls, CASSANDRA))),
     headline: ({ calls }) => headlineCalls(calls),
   },
-  neighbours: sectionOf("neighbours", neighboursTable),
   size: sectionOf("size", (size) => `${comparison(CASSANDRA, ratesOf(size, CASSANDRA))}\n${footprintTable(size)}`),
   agreed: {
     benches: ["agreed", "transactions"],
@@ -174,21 +172,6 @@ function gainOf([unhedged, hedged]: readonly Row[]): Record<"withoutMs" | "withM
     withMs: roughly(hedged["p99.9 ms"]),
     extraPercent: roughly(hedged["extra reads %"]),
   };
-}
-
-function withRange(cell: Cell): Cell {
-  return typeof cell === "object" ? `${roughly(cell)} (${roughly(cell.least)} to ${roughly(cell.most)})` : cell;
-}
-
-/** The bench may also have run the last release, whose rows are not published. */
-export function neighboursTable({ columns, rows }: Saved): string {
-  const heads = columns.slice(2).map(({ name }) => name);
-  const ours = rows.filter(({ build }) => build === THIS_BUILD.name);
-  const cells = ours.map((row) => [
-    HEAVY_LOADS.find(({ name }) => name === row.row)?.text ?? row.row,
-    ...heads.map((name) => withRange(row[name])),
-  ]);
-  return tableOf(["beside", ...heads], cells);
 }
 
 function machineText({ measured: { build, date, node, cores, machine } }: Saved): string {

@@ -24,7 +24,7 @@ const THREE_REGIONS: Layout = {
 
 export interface HeavyLoad {
   readonly name: string;
-  /** The words for the row in docs/speed.md. */
+  /** The words for the row in the notes of the result. */
   readonly text: string;
   readonly callsInFlight: number;
   /** Default: `THREE_NODES`. The rows of a layout share its cluster. */

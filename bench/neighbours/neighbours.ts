@@ -51,7 +51,12 @@ export async function run({ quick, tiny, choice, onProgress = () => {} }: BenchO
     command: commandOf("neighbours", choice),
     charted: "light p99, ms",
     hasFailed: failures.length > 0,
-    notes: [...methodOf(plan, rounds), ...chosen.notes, ...failures],
+    notes: [
+      ...loads.map(({ name, text }) => `${name}: ${text}.`),
+      ...methodOf(plan, rounds),
+      ...chosen.notes,
+      ...failures,
+    ],
   };
 }
 

@@ -7,14 +7,7 @@ import { CASES } from "../../bench/chores/cases.js";
 import type { Sample } from "../../bench/chores/round.js";
 import { failuresOf, rowOf } from "../../bench/chores/table.js";
 import { isCurrent, resultsIn } from "../../bench/figures/results.js";
-import {
-  comparison,
-  headlineCalls,
-  headlineTail,
-  neighboursTable,
-  ratesOf,
-  SECTIONS,
-} from "../../bench/figures/tables.js";
+import { comparison, headlineCalls, headlineTail, ratesOf, SECTIONS } from "../../bench/figures/tables.js";
 import { collectRuns, REASONS, refusalsText } from "../../bench/shared/refusals.js";
 import { type Row, UNKNOWN_BUILD } from "../../bench/shared/report.js";
 import { spreadOf } from "../../bench/shared/spread.js";
@@ -37,12 +30,12 @@ test("a section needs full runs of one committed build on a quiet machine, whate
   const folder = mkdtempSync(join(tmpdir(), "murmur-figures-"));
   t.after(() => rmSync(folder, { recursive: true }));
   const save = (name: string, value: object) => writeFileSync(join(folder, `${name}.json`), JSON.stringify(value));
-  const names = ["neighbours", "size"] as const;
-  assert.throws(() => resultsIn(folder, names), /neighbours: there is no result/);
+  const names = ["calls", "size"] as const;
+  assert.throws(() => resultsIn(folder, names), /calls: there is no result/);
   for (const name of names)
-    save(name, { ...result, command: `npm run bench -- ${name} --stores none --rounds 3`, hasFailed: true });
+    save(name, { ...result, command: `npm run bench -- ${name} --stores cassandra`, hasFailed: true });
   assert.deepEqual(Object.keys(resultsIn(folder, names)), names);
-  assert.ok(isCurrent(folder, "neighbours", measured));
+  assert.ok(isCurrent(folder, "calls", measured));
   assert.ok(!isCurrent(folder, "size", measured), "a run with other options is measured again");
   for (const [change, objection] of [
     [{ measured: { ...measured, build: "def" } }, /size: its build is def, and not abc$/],
@@ -67,20 +60,6 @@ test("a comparison names the store that is ahead in every round, and needs its p
     "| transfers among 2 of 20 keys, 16 in flight | 1,200 | 1,000 | 1.20 | 1.10 | 1.30 | MurmurDB |",
   ]);
   assert.throws(() => ratesOf(agreed, "Cassandra"), /agreed: cas-new\/16 has no ratio to Cassandra/);
-});
-
-test("the table beside a heavy caller has only this build, with the range of its rounds", () => {
-  const columns = ["row", "build", "light p99, ms"].map((name) => ({ name }));
-  const rows = [
-    { row: "a load", build: "this build", "light p99, ms": spreadOf([43, 61, 412]) },
-    { row: "a load", build: "0.7.0", "light p99, ms": spreadOf([2000]) },
-  ];
-  assert.deepEqual(neighboursTable({ ...result, columns, rows }).split("\n"), [
-    "| beside | light p99, ms |",
-    "| --- | --- |",
-    "| a load | 61 (43 to 410) |",
-    "",
-  ]);
 });
 
 test("the README tells wins, ties and losses, and no figure that does not count", () => {
