@@ -42,6 +42,12 @@ export async function complaintsUntilSeen(id: string, operator: Operator): Promi
   return members.some(({ node, state }) => node === id && state === "up") ? [] : [`the cluster does not see ${id}`];
 }
 
+/** What is missing until a node knows the cluster's id. Clients that know the id send nothing to a node without it. */
+export async function complaintsUntilFounded(operator: Operator): Promise<string[]> {
+  const { self, clusterId } = await ask<ClusterStatus>(operator, "GET", "/v1/cluster");
+  return clusterId === "" ? [`${self} does not know the cluster's id yet`] : [];
+}
+
 /** What is missing until all members have built all indexes. */
 export async function complaintsUntilIndexed(operator: Operator): Promise<string[]> {
   const { indexes, missing } = await ask<IndexesReport>(operator, "GET", "/v1/indexes");

@@ -18,6 +18,7 @@ import { NO_FAULTS, type Slowness } from "./fault-transport.js";
 import {
   changeMembers,
   complaintsUntilFeedsAreOn,
+  complaintsUntilFounded,
   complaintsUntilIndexed,
   complaintsUntilSeen,
   type Operator,
@@ -88,6 +89,7 @@ export class TestCluster implements AsyncDisposable {
   /** The number in the id of the last node. */
   private lastNumber: number;
   private readonly cleanupProcess: CleanupProcess;
+  private isFounded = false;
   private isStopped = false;
 
   private constructor(
@@ -372,9 +374,19 @@ export class TestCluster implements AsyncDisposable {
       const views = new Map(await Promise.all(asked.map(async (node) => [node.id, await node.look()] as const)));
       const isWhole = asked.length === members.length && asked.every(({ cutFrom }) => cutFrom.size === 0);
       const lacking = lackingViews(views, hear, isWhole, sinceFaultMs);
-      return lacking.length > 0 || !isWhole ? lacking : this.lackingFeatures(members);
+      if (lacking.length > 0 || !isWhole) return lacking;
+      return [...(await this.lackingFounding(members)), ...(await this.lackingFeatures(members))];
     };
     await untilNone(this.timeoutMs, ask, () => this.testNodes.map(({ lastLines }) => lastLines).join("\n"));
+  }
+
+  /** Only the first start waits for the founding, because a test may later wipe so many nodes that the log is lost. */
+  private async lackingFounding(members: readonly TestNode[]): Promise<string[]> {
+    if (this.isFounded) return [];
+    const operator = this.operatorBesides([]);
+    const lacking = (await Promise.all(members.map(({ url }) => complaintsUntilFounded({ ...operator, url })))).flat();
+    this.isFounded = lacking.length === 0;
+    return lacking;
   }
 
   /** What is missing until all members have the feeds and indexes that the buckets declare. */

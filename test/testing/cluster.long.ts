@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { createServer } from "node:net";
 import { after, afterEach, before, test } from "node:test";
+import type { ClusterStatus } from "../../src/api/reports/reports.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
 import { eventually } from "../eventually.js";
 import { DETECTS_FAILURES, PATIENCE_MS } from "../patience.js";
@@ -21,6 +22,14 @@ afterEach(async () => {
   await cluster.start();
 });
 after(() => cluster.stop());
+
+test("a new cluster is founded when it has started, so clients trust both sides of a partition at once", async () => {
+  await cluster.partition(["n1"], ["n2", "n3"]);
+  const idAt = async (url: string) => ((await (await fetch(`${url}/v1/cluster`)).json()) as ClusterStatus).clusterId;
+  const [first, ...others] = await Promise.all(cluster.urls.map(idAt));
+  assert.match(String(first), /^[0-9a-f]+$/);
+  assert.deepEqual(others, [first, first]);
+});
 
 interface PutResult {
   readonly status: number;
