@@ -18,6 +18,7 @@ const put = (value: string | Buffer, contentType = "text/plain", expiresAt?: str
 });
 const json = (value: unknown) => put(JSON.stringify(value), "application/json");
 const op = (value: unknown): Content[] => [{ op: JSON.stringify(value) }];
+const dateless = (value: unknown): Content[] => [{ op: JSON.stringify(value), expiresAt: undefined }];
 const shown = (present: Content[], past: Content[]) => differencesText(differencesOf(present, past));
 const PADDING = "x".repeat(100);
 
@@ -57,10 +58,13 @@ test("only the exact result of a correction's first writes is half corrected", (
   const past = op({ set: { name: "ada" }, counters: { visits: 3 } });
   const damaged = op({ set: { name: "bad", junk: 1 }, counters: { visits: 9 } });
   const isHalf = (present: unknown) => isHalfCorrected("map", op(present), damaged, past);
-  assert.ok(isHalf({ set: { name: "bad" } }));
-  assert.ok(!isHalf({ set: { name: "newer" } }));
-  assert.ok(!isHalf({ set: { name: "bad", later: 1 } }));
-  assert.ok(!isHalf({ set: { name: "bad", junk: 1 } }));
+  const counters = { visits: 9 };
+  assert.ok(isHalf({ set: { name: "bad" }, counters }));
+  assert.ok(!isHalf({ set: { name: "bad" } }));
+  assert.ok(!isHalf({ set: { name: "bad" }, counters: { visits: 10 } }));
+  assert.ok(!isHalf({ set: { name: "newer" }, counters }));
+  assert.ok(!isHalf({ set: { name: "bad", later: 1 }, counters }));
+  assert.ok(!isHalf({ set: { name: "bad", junk: 1 }, counters }));
   assert.ok(!isHalf({}));
 
   assert.ok(isHalfCorrected("set", [], op({ add: ["b"] }), op({ add: ["a"] })));
@@ -70,6 +74,32 @@ test("only the exact result of a correction's first writes is half corrected", (
   assert.ok(isHalfCorrected("siblings", [put("book")], [put("bad")], siblings));
   assert.ok(!isHalfCorrected("siblings", [put("pen")], [put("bad")], siblings));
   assert.ok(!isHalfCorrected("siblings", [], [put("bad")], siblings));
+});
+
+test("a counter of a map gets its difference, and is never removed in order to be written again", () => {
+  const past = op({
+    set: { empty: {} },
+    counters: { visits: 3 },
+    maps: { counting: { counters: { n: 1 } }, plain: { set: { a: 1 } } },
+  });
+  const counting = { set: { junk: 1 }, counters: { n: 5 } };
+  const damaged = op({ counters: { visits: 9, junk: 1 }, maps: { counting, plain: { set: { a: 2 } } } });
+  assert.deepEqual(correctionsOf("map", damaged, past), [
+    ...dateless({ remove: ["junk", "plain"], maps: { counting: { remove: ["junk"] } } }),
+    ...dateless({
+      set: { empty: {} },
+      counters: { visits: -6 },
+      maps: { counting: { counters: { n: -4 } }, plain: { set: { a: 1 } } },
+    }),
+  ]);
+  const afterRemoval = op({ counters: { visits: 9 }, maps: { counting: { counters: { n: 5 } } } });
+  assert.ok(isHalfCorrected("map", afterRemoval, damaged, past));
+
+  const [lowest, highest] = [-1, 1].map((sign) => ({ counters: { n: sign * Number.MAX_SAFE_INTEGER } }));
+  assert.deepEqual(correctionsOf("map", op(lowest), op(highest)), [
+    ...dateless({ remove: ["n"] }),
+    ...dateless(highest),
+  ]);
 });
 
 test("a count that one increment cannot correct gets several", () => {

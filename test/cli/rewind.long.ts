@@ -41,13 +41,19 @@ const BUCKETS: Record<string, readonly [string, object[], object[]]> = {
           set: { a: 1, b: 2 },
           counters: { n: 3 },
           sets: { t: { add: ["x"] } },
-          maps: { m: { counters: { n: 1 } } },
+          maps: { m: { counters: { n: 1 } }, other: { set: { y: 1 } } },
         },
       },
     ],
     [
       { op: { remove: ["b", "t"] } },
-      { op: { set: { a: 9, t: 9 }, counters: { b: 1, n: 1 }, maps: { m: { set: { z: 1 } } } } },
+      {
+        op: {
+          set: { a: 9, t: 9 },
+          counters: { b: 1, n: 1 },
+          maps: { m: { set: { z: 1 }, counters: { n: 4 } }, other: { set: { z: 1 } } },
+        },
+      },
     ],
   ],
   timelines: ["type: row", [text("good")], [text("bad")]],
@@ -63,7 +69,7 @@ before(async () => {
   cluster = await ProcessCluster.create({
     nodes: 2,
     partitions: 8,
-    lines: ["durability: os", limits, "buckets:", "  single: { replication: 1 }", ...buckets],
+    lines: ["durability: os", limits, "buckets:", "  single: { replication: 1 }", "  pages: { type: map }", ...buckets],
   });
   await cluster.startAll();
 });
@@ -96,6 +102,31 @@ test("each type is put back, in place and into a new bucket, and the printed com
     await murmur(`${undo.replace("murmur ", "")} --yes`);
     assert.deepEqual(await exported(bucket), damaged);
   }
+});
+
+test("a map that has no space for its corrections keeps its counters", async () => {
+  const url = `${cluster.url("n1")}/v1/buckets/pages/keys/views`;
+  // The map is at three quarters of `stateBytesMax`, and a counter that is removed keeps its space.
+  const names = Array.from({ length: 3000 }, (_, index) => `${index}`.padEnd(1000, "x"));
+  const incrementAll = async () => {
+    for (let from = 0; from < names.length; from += 500) {
+      const counters = Object.fromEntries(names.slice(from, from + 500).map((name) => [name, 1]));
+      const body = JSON.stringify({ counters });
+      const response = await fetch(`${url}?w=ALL`, {
+        method: "POST",
+        headers: { "content-type": "application/json" },
+        body,
+      });
+      assert.equal(response.status, 200, await response.text());
+    }
+  };
+  await incrementAll();
+  const [folder] = await backUp("pages");
+  await incrementAll();
+
+  await refused(`bucket rewind pages --from-backup ${folder} --no-undo --yes`, /views: .*stateBytesMax/);
+  const { value } = (await (await fetch(`${url}?r=ALL`)).json()) as { value: Record<string, number> };
+  assert.equal(names.filter((name) => value[name] === 1 || value[name] === 2).length, names.length);
 });
 
 test("the different times of the undo's backups, which are not named, get no warning", async () => {

@@ -4,6 +4,7 @@
 import { DEFAULT_LIMITS } from "../../core/config/limits.js";
 import { jsonAt, membersOf } from "../../util/exact-json.js";
 import type { OpBody, Write } from "../export/exported.js";
+import { mapEdits } from "./map-edits.js";
 
 export type Content = Write["content"];
 export type Correction = Content | "delete";
@@ -16,8 +17,8 @@ const EMPTY_SET = '{"add":[]}';
 const CHUNK_BYTES = 1024 * 1024;
 /** The parts of a map's edit whose members are edits themselves. */
 const NESTING_PARTS = new Set(["sets", "maps"]);
-/** About the space that a counter of a map takes beside its name, when it is deleted and then written again. */
-const REWRITTEN_COUNTER_BYTES = 100;
+/** The space that a counter with shards of five replicas takes beside its name, when it is deleted and written again. */
+const REWRITTEN_COUNTER_BYTES = 240;
 
 /** The writes in the order in which they must be made. There are none if the contents are equal. */
 export function correctionsOf(type: string, present: readonly Content[], past: readonly Content[]): Correction[] {
@@ -100,7 +101,12 @@ function lacksOnlyChunks(
 }
 
 function isAddition(correction: Correction): correction is OpBody {
-  return correction !== "delete" && "op" in correction && !membersOf(correction.op).has("remove");
+  return correction !== "delete" && "op" in correction && !removesAny(correction.op);
+}
+
+function removesAny(edit: string): boolean {
+  const parts = membersOf(edit);
+  return parts.has("remove") || [...membersOf(parts.get("maps") ?? "{}").values()].some(removesAny);
 }
 
 /** Whether `whole` adds all that `edit` adds. */
@@ -160,26 +166,6 @@ function setEdits(to: string, from = EMPTY_SET): string[] {
   const surplus = [...present].filter((element) => !wanted.has(element));
   const missing = [...wanted].filter((element) => !present.has(element));
   return [...listEdit("remove", surplus), ...listEdit("add", missing)];
-}
-
-/** A register can be overwritten. A field of another kind that differs is removed, and then written again. */
-function mapEdits(to: string, from = "{}"): string[] {
-  const wanted = membersOf(to);
-  const present = membersOf(from);
-  const surplus = [...present].flatMap(([part, fields]) => {
-    const kept = membersOf(wanted.get(part) ?? "{}");
-    return [...membersOf(fields)].filter(([name, json]) =>
-      part === "set" ? !kept.has(name) : kept.get(name) !== json,
-    );
-  });
-  const parts = [...wanted].flatMap(([part, fields]) => {
-    const there = membersOf(present.get(part) ?? "{}");
-    const missing = [...membersOf(fields)].filter(([name, json]) => there.get(name) !== json);
-    const members = missing.map(([name, json]) => `${JSON.stringify(name)}:${json}`);
-    return members.length === 0 ? [] : `"${part}":{${members.join(",")}}`;
-  });
-  const names = surplus.map(([name]) => name);
-  return [...listEdit("remove", names), ...(parts.length === 0 ? [] : [`{${parts.join(",")}}`])];
 }
 
 /** An edit as several edits, of which each has about `CHUNK_BYTES` at most. */
