@@ -173,7 +173,7 @@ class AskAll<Kind extends Request["kind"]> {
   }
 }
 
-function hasMajority({ nodes, replies }: Round<Request["kind"]>): boolean {
+export function hasMajority({ nodes, replies }: Pick<AllReplies<Request["kind"]>, "nodes" | "replies">): boolean {
   return 2 * replies.size > nodes.length;
 }
 

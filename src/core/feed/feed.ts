@@ -9,7 +9,7 @@
 
 import { NO_BYTES } from "../../util/bytes.js";
 import { RequestTime } from "../../util/request-time.js";
-import { type AllReplies, type AskAllDeps, askAll, IS_DOWN } from "../coordinator/ask-all.js";
+import { type AllReplies, type AskAllDeps, askAll, hasMajority, IS_DOWN } from "../coordinator/ask-all.js";
 import type { CoordinatorDeps } from "../coordinator/deps.js";
 import { type Failure, type FailureKind, failureBeforeSending, refusalToStamp } from "../coordinator/requests.js";
 import type { ClusterVersion } from "../membership/cluster-version.js";
@@ -256,8 +256,8 @@ class Reader {
   }
 
   /** This node may have missed the beginning of the cursor's feed, unless a majority is at its topology version. */
-  private refuseUnheardFeed(cursor: Cursor, { replies, nodes }: AllReplies<"journal-read">): void {
-    if (2 * replies.size > nodes.length && !this.hasHeardOfFeed(cursor)) this.expire(OTHER_FEED);
+  private refuseUnheardFeed(cursor: Cursor, all: AllReplies<"journal-read">): void {
+    if (hasMajority(all) && !this.hasHeardOfFeed(cursor)) this.expire(OTHER_FEED);
     else this.abort("unavailable", "this node had not heard of the feed of this cursor yet: ask again");
   }
 
