@@ -22,11 +22,8 @@ export const PRECISION_MS = 3;
 const RESTARTS_AHEAD_MS = 300;
 
 export class ClockHistory implements RunTime {
-  /**
-   * How far the clock of a cluster's only member has jumped ahead. "A single node goes on", and "if all clocks jump",
-   * values expire early and for good (docs/guarantees.md).
-   */
-  loneLeadMs = 0;
+  /** How far the clock of a cluster's only member has ever jumped ahead. */
+  private loneJumpMs = 0;
   private readonly spans = new Map<NodeId, Span[]>();
   private readonly setbacks: { readonly node: NodeId; readonly atMs: number; readonly isFar: boolean }[] = [];
   private readonly restartsMs: number[] = [];
@@ -43,7 +40,7 @@ export class ClockHistory implements RunTime {
     this.cluster.nodeClock(node).jump(byMs);
     this.afterChange(node);
     if (this.cluster.members.every((member) => member === node))
-      this.loneLeadMs = Math.max(this.loneLeadMs, this.offsetMs(node));
+      this.loneJumpMs = Math.max(this.loneJumpMs, this.offsetMs(node));
   }
 
   /**
@@ -81,6 +78,14 @@ export class ClockHistory implements RunTime {
     // A node whose clock is set back by less than the limit keeps the former time until its clock has caught up.
     const spans = this.all.filter(({ untilMs }) => untilMs + clockSkewMsMax >= sinceMs);
     return spans.reduce((most, { offsetMs }) => Math.max(most, Math.abs(offsetMs)), 0) + PRECISION_MS;
+  }
+
+  /**
+   * How far the clock of a cluster's only member has been ahead since a time. "A single node goes on", and "if all clocks
+   * jump", values expire early and for good (docs/guarantees.md).
+   */
+  loneLeadMs(sinceMs: number): number {
+    return this.loneJumpMs === 0 ? 0 : Math.min(this.loneJumpMs, this.offMs(sinceMs));
   }
 
   latestStampMs(atMs: number): number {

@@ -156,7 +156,8 @@ export function slidingReadOf(host: ClientHost, level: Level, begunMs: number, t
   const offMs = Math.max(clocks.offMs(0), clocks.latestStampMs(endedMs) - endedMs);
   // A write that is late by its timeout may replace a later deadline. A clock beyond the limit must not be trusted,
   // unless it is the only one.
-  const earlyMs = timeoutMs + Math.max(clocks.loneLeadMs, Math.min(offMs, skewMsMax(cluster.config.limits)));
+  const earlyMs = (writeBegunMs: number) =>
+    timeoutMs + Math.max(clocks.loneLeadMs(writeBegunMs), Math.min(offMs, skewMsMax(cluster.config.limits)));
   // While keys move, a read at ALL need not meet a replica that took a write alone.
   const isFromAll = level === "ALL" && cluster.topology.step === 0 && !ownership.isNumberOpen;
   return { begunMs, endedMs, isFromAll, earlyMs, lateMs: timeoutMs + offMs };

@@ -20,16 +20,17 @@ export interface SlidingRead {
   readonly begunMs: number;
   readonly endedMs: number;
   readonly isFromAll: boolean;
-  /** How much too early, and too late, the nodes may find a key expired. */
-  readonly earlyMs: number;
+  /** How much too early the nodes may find a write expired that has begun at this time. */
+  earlyMs(writeBegunMs: number): number;
+  /** How much too late they may find a key expired. */
   readonly lateMs: number;
 }
 
 /** The writes that a read from a majority must show. */
 export function dueWrites(writes: readonly SlidingWrite[], read: SlidingRead): SlidingWrite[] {
-  return writes.filter(({ acknowledged, deadlineMs }) => {
+  return writes.filter(({ acknowledged, begunMs, deadlineMs }) => {
     const isSeen = acknowledged && acknowledged.atMs < read.begunMs && (acknowledged.isByMajority || read.isFromAll);
-    return isSeen === true && deadlineMs - read.earlyMs > read.endedMs;
+    return isSeen === true && deadlineMs - read.earlyMs(begunMs) > read.endedMs;
   });
 }
 
