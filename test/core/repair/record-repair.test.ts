@@ -9,8 +9,10 @@ import type { Level } from "../../../src/core/config/limits.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { StorageDamage } from "../../../src/core/ports.js";
 import { ALL_RECORDS, keyIn } from "../../../src/core/replica/storage-keys.js";
+import type { Topology } from "../../../src/core/ring/topology.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { equalBytes, utf8 } from "../../../src/util/bytes.js";
+import { topologiesOfChange } from "../../sim/topologies.js";
 
 function counters(seed: string, syncIntervalMs = 3_000_000, recordRepairRetryMs = 100): SimCluster {
   const limits = { syncIntervalMs, hintRowsMax: 0, recordRepairRetryMs };
@@ -181,4 +183,39 @@ test("a record that stays unreadable is replaced, so that the rebuilding replica
   assert.equal(repairedAt(cluster, "n1"), 1);
   assert.equal(cluster.member("n3").describe().rebuilding, 0);
   assert.equal(countAt(cluster, "n3", utf8("ada"), "ALL"), 2);
+});
+
+test("a record that its node no longer owns is read again too, and is handed over after a passing read error", () => {
+  const limits = { hintRowsMax: 0, recordRepairRetryMs: 100 };
+  const cluster = new SimCluster({ seed: "leaving", nodes: 4, spares: 1, bucket: { type: "counter" }, limits });
+  cluster.startAll();
+  cluster.crash("n2", "kept");
+  add(cluster, "n1", utf8("ada"), 5);
+  cluster.run(5000);
+  const [storageKey] = cluster.disk("n3").keys(ALL_RECORDS.from, ALL_RECORDS.to, 1) as [Uint8Array];
+  const fault = flaky(cluster, "n3", storageKey);
+  fault.isFailing = true;
+
+  // n1 loses its disk, so n3 has the last copy, and its repair waits to read it again.
+  cluster.crash("n1", "lost");
+  cluster.wipe("n1");
+  for (const node of ["n1", "n2"]) cluster.start(node);
+  cluster.network.cut("n1", "n4");
+  cluster.member("n3").read({ ...ONE, key: utf8("ada") }, () => {});
+  cluster.run(50);
+
+  // n4 takes the place of n3. The hand-over, which would read the record too, waits until the others know that.
+  const topologies = topologiesOfChange(cluster.config, cluster.topology, { members: ["n1", "n2", "n4"] });
+  const [writeNew, stable] = topologies.slice(-2) as [Topology, Topology];
+  const left = { ...stable, leaving: ["n3"] };
+  cluster.follow(writeNew);
+  cluster.follow(left, ["n3"]);
+  fault.isFailing = false;
+  cluster.run(1000);
+  assert.equal(repairedAt(cluster, "n3"), 0);
+
+  cluster.network.heal();
+  cluster.follow(left);
+  cluster.run(5000);
+  assert.equal(countAt(cluster, "n2", utf8("ada"), "ALL"), 5);
 });
