@@ -227,3 +227,25 @@ test("a map is not deleted if its counters would leave no space to write it anew
   assert.deepEqual([...written], ["small"]);
   assert.match(first?.reason ?? "", /too many counters.*--into/);
 });
+
+test("a map that is corrected in place is half corrected after any number of its chunks", () => {
+  const names = Array.from({ length: 2500 }, (_, index) => `${index}`.padEnd(1000, "x"));
+  const fields = (valueAt: (index: number) => number) =>
+    Object.fromEntries(names.map((name, index) => [name, valueAt(index)]));
+
+  const counted = (valueAt: (index: number) => number) => op({ counters: fields(valueAt) });
+  const isHalf = (valueAt: (index: number) => number) =>
+    isHalfCorrected(
+      "map",
+      counted(valueAt),
+      counted(() => 3),
+      counted(() => 1),
+    );
+  assert.ok(isHalf((index) => (index < 2200 ? 1 : 3)));
+  assert.ok(!isHalf((index) => (index < 2200 ? 1 : 4)), "an application has counted on");
+  assert.ok(!isHalf((index) => (index < 10 ? 1 : 3)), "the first chunk was not written");
+
+  const inner = (set?: object) => op({ maps: { inner: { counters: { n: 2 }, set } } });
+  const past = op({ maps: { inner: { counters: { n: 1 } } } });
+  assert.ok(isHalfCorrected("map", inner(), inner(fields(() => 1)), past), "the removal has several chunks");
+});

@@ -81,11 +81,18 @@ export function isHalfCorrected(
   if (lacksOnlyChunks(present, past, corrections)) return true;
   if (removal === "delete" || damaged.length === 0) return false;
 
-  // The damaged set or map must differ from the present one by exactly the removal.
   const from = (damaged[0] as OpBody).op;
-  const to = (present[0] as OpBody | undefined)?.op;
-  const edits = type === "set" ? setEdits(to ?? EMPTY_SET, from) : mapEdits(to ?? "{}", from);
-  return edits.length === 1 && edits[0] === (removal as OpBody).op;
+  const editsTo = ([content]: readonly Content[]) => {
+    const to = (content as OpBody | undefined)?.op;
+    return type === "set" ? setEdits(to ?? EMPTY_SET, from) : mapEdits(to ?? "{}", from);
+  };
+  const [made, wholes, first] = [editsTo(present), editsTo(past), (removal as OpBody).op];
+  // Without chunks, the damaged set or map must differ from the present one by exactly the removal.
+  if (corrections.length === wholes.length) return made.length === 1 && made[0] === first;
+
+  // With chunks, it must differ by the first one, and by nothing that the corrections do not do.
+  const isPlanned = (edit: string) => wholes.some((whole) => isPartOf(edit, whole));
+  return made.some((edit) => isPartOf(first, edit)) && made.every(isPlanned);
 }
 
 /** Whether a set or a map has got some chunks of its corrections, and has nothing that its past did not have. */
