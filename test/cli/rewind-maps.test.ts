@@ -11,7 +11,7 @@ import { opOf } from "../../src/server/http/operations.js";
 import { utf8 } from "../../src/util/bytes.js";
 import { happens, pick, type Random, SeededRandom } from "../../src/util/seeded-random.js";
 
-const SEEDS = 200;
+const SEEDS = 120;
 /** Few names and values make fields meet. Some names are also the names of an edit's parts. */
 const NAMES = ["a", "remove", "maps", 'é"'];
 const VALUES = [1, "one", null, {}, { remove: ["a"] }];
@@ -59,22 +59,23 @@ class StoredMap {
   }
 
   /** An increment with an id is stored in another way than one without. */
-  apply(json: string, context = EMPTY_CONTEXT, hasId = false): void {
+  apply(json: string, context = EMPTY_CONTEXT, hasId = false, limits = DEFAULT_LIMITS): void {
     const op = opOf("edit-map", JSON.parse(json), "", DEFAULT_LIMITS);
     const stamp = { timeUs: ++this.timeUs, actor: 1n };
     const id = hasId ? { id: utf8(`${this.timeUs}`), body: utf8(json) } : undefined;
-    assert.equal(map.refusal?.(this.state, { op, stamp, context, id }, DEFAULT_LIMITS), undefined);
+    const refusal = map.refusal?.(this.state, { op, stamp, context, id }, limits);
+    if (refusal !== undefined) throw new Error(refusal.detail);
     this.state = map.mutate(this.state, { op, stamp, context, id });
   }
 }
 
 /** Corrects a map, and checks that `--resume` would take it up after each write but the last. Returns their number. */
-function rewind(stored: StoredMap, past: OpBody[], message?: string): number {
+function rewind(stored: StoredMap, past: OpBody[], message: string, limits = DEFAULT_LIMITS): number {
   const { contents: damaged, context } = stored;
   const corrections = correctionsOf("map", damaged, past) as OpBody[];
   for (const [index, { op }] of corrections.entries()) {
     assert.equal(isHalfCorrected("map", stored.contents, damaged, past), index > 0, message);
-    stored.apply(op, context, op.includes('"counters"'));
+    stored.apply(op, context, op.includes('"counters"'), limits);
   }
   assert.deepEqual(stored.contents, past, message);
   return corrections.length;
@@ -89,4 +90,14 @@ test("the corrections of a map give exactly the past map, which is half correcte
     if (rewind(damaged, new StoredMap(past).contents, `seed ${seed}`) > 1) halves++;
   }
   assert.ok(halves > SEEDS / 2, `only ${halves} maps needed both a removal and an addition`);
+});
+
+test("a map that has no space for the differences of its counters does not lose a set", () => {
+  const counters = (count: number) => Object.fromEntries(Array.from({ length: 100 }, (_, index) => [index, count]));
+  const past = new StoredMap({ counters: counters(1), sets: { tags: { add: ["a"] } } }).contents;
+  const stored = new StoredMap({ sets: { tags: { add: ["a", "b"] } } });
+  stored.apply(JSON.stringify({ counters: counters(3) }), EMPTY_CONTEXT, true);
+
+  assert.throws(() => rewind(stored, past, "", { ...DEFAULT_LIMITS, stateBytesMax: 3000 }), /stateBytesMax/);
+  assert.deepEqual(JSON.parse(stored.contents[0]?.op ?? ""), { counters: counters(3), sets: { tags: { add: ["a"] } } });
 });

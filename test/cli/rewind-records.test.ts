@@ -86,11 +86,8 @@ test("a counter of a map gets its difference, and is never removed in order to b
   const damaged = op({ counters: { visits: 9, junk: 1 }, maps: { counting, plain: { set: { a: 2 } } } });
   assert.deepEqual(correctionsOf("map", damaged, past), [
     ...dateless({ remove: ["junk", "plain"], maps: { counting: { remove: ["junk"] } } }),
-    ...dateless({
-      set: { empty: {} },
-      counters: { visits: -6 },
-      maps: { counting: { counters: { n: -4 } }, plain: { set: { a: 1 } } },
-    }),
+    ...dateless({ set: { empty: {} }, maps: { plain: { set: { a: 1 } } } }),
+    ...dateless({ counters: { visits: -6 }, maps: { counting: { counters: { n: -4 } } } }),
   ]);
   const afterRemoval = op({ counters: { visits: 9 }, maps: { counting: { counters: { n: 5 } } } });
   assert.ok(isHalfCorrected("map", afterRemoval, damaged, past));

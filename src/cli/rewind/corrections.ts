@@ -87,8 +87,9 @@ export function isHalfCorrected(
     return type === "set" ? setEdits(to ?? EMPTY_SET, from) : mapEdits(to ?? "{}", from);
   };
   const [made, wholes, first] = [editsTo(present), editsTo(past), (removal as OpBody).op];
-  // Without chunks, the damaged set or map must differ from the present one by exactly the removal.
-  if (corrections.length === wholes.length) return made.length === 1 && made[0] === first;
+  // Without chunks, the damaged set or map must differ from the present one by exactly the first edits.
+  if (corrections.length === wholes.length)
+    return made.length > 0 && made.length < wholes.length && made.every((edit, index) => edit === wholes[index]);
 
   // With chunks, it must differ by the first one, and by nothing that the corrections do not do.
   const isPlanned = (edit: string) => wholes.some((whole) => isPartOf(edit, whole));

@@ -14,9 +14,13 @@ interface FieldPair {
   readonly other: string | undefined;
 }
 
-/** The removal is a write of its own, because an edit names a field only once. */
+/**
+ * The removal is a write of its own, because an edit names a field only once. The differences of counters come last. They
+ * take space, and a map that refuses them must have got its removed fields back.
+ */
 export function mapEdits(to: string, from = "{}"): string[] {
-  return [removalOf(to, from), additionOf(to, from)].filter((edit) => edit !== "{}");
+  const edits = [removalOf(to, from), additionOf("contents", to, from), additionOf("differences", to, from)];
+  return edits.filter((edit) => edit !== "{}");
 }
 
 /** The edit that removes each field which cannot get its wanted content in place, also in inner maps. */
@@ -32,17 +36,19 @@ function removalOf(to: string, from: string): string {
   return editsOf([...removed, ["maps", editsOf(inner)]]);
 }
 
-/** The edit that makes a map equal to `to` after its removal. */
-function additionOf(to: string, from: string): string {
+/** One of the two edits that make a map equal to `to` after its removal. */
+function additionOf(what: "contents" | "differences", to: string, from: string): string {
   const differing = fieldsBeside(to, from).filter(({ json, other }) => json !== other);
-  const memberOf = ({ part, name, json, other: present }: FieldPair): Member => {
-    if (present === undefined || part === "set" || !isCorrectedInPlace(part, json, present)) return [name, json];
-    return [name, part === "maps" ? additionOf(json, present) : String(BigInt(json) - BigInt(present))];
+  const membersFor = ({ part, name, json, other: present }: FieldPair): Member[] => {
+    if (present === undefined || part === "set" || !isCorrectedInPlace(part, json, present))
+      return what === "contents" ? [[name, json]] : [];
+    if (part === "maps") return [[name, additionOf(what, json, present)]];
+    return what === "differences" ? [[name, String(BigInt(json) - BigInt(present))]] : [];
   };
   const parts = Map.groupBy(differing, ({ part }) => part);
   // A register's value may be an empty object.
   return editsOf(
-    [...parts].map(([part, fields]) => [part, (part === "set" ? objectOf : editsOf)(fields.map(memberOf))]),
+    [...parts].map(([part, fields]) => [part, (part === "set" ? objectOf : editsOf)(fields.flatMap(membersFor))]),
   );
 }
 
