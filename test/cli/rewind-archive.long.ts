@@ -73,7 +73,7 @@ before(async () => {
     await write(bucket, ["damaged", "rewritten", "added", "addedAndRemoved"], bad);
     await murmur(`delete ${bucket} deleted`);
   }
-  await write("halves", ["k"], TYPES.profiles[2]);
+  await write("halves", ["k"], { op: { counters: { n: 1 }, set: { junk: 1 } } });
   for (const [bucket, cell] of Object.entries(BUSY)) {
     await write(bucket, ["bad", "badPut", "badRemoved", "added", "addedPut"], { ...cell, ...text("bad") });
     for (const key of ["gone", "gonePut"]) await remove(bucket, key);
@@ -144,7 +144,7 @@ describe("rewinds of one mistake", { concurrency: true }, () => {
   }
 
   test("a half corrected map is finished by a resumed run, and only by that", async () => {
-    await write("halves", ["k"], { op: { remove: ["n"] } });
+    await write("halves", ["k"], { op: { remove: ["junk"] } });
     assert.match((await murmur(`bucket rewind halves ${period} --dry-run`)).stdout, /^leave k: /);
     await murmur(`bucket rewind halves ${period} --resume --no-undo --yes --writers-stopped`);
     assert.deepEqual(JSON.parse((await murmur("get halves k")).stdout), { value: { n: 3 } });
