@@ -7,11 +7,11 @@
  * The command `murmur` does the same from a shell.
  */
 
+export type { ConfigMistake } from "./cluster-file/cluster-file.js";
+export { loadClusterFile } from "./cluster-file/cluster-file.js";
 export type { ClusterConfig, NodeConfig } from "./core/config/cluster.js";
 export type { Level, Limits } from "./core/config/limits.js";
 export { DEFAULT_LIMITS } from "./core/config/limits.js";
 export type { Log } from "./core/ports.js";
-export type { ConfigMistake } from "./server/cluster-file/cluster-file.js";
-export { loadClusterFile } from "./server/cluster-file/cluster-file.js";
 export type { MergedKey, MergeFunction, Sibling } from "./server/merge-function/contract.js";
 export { type RunningNode, type StartOptions, type StartOutcome, startNode } from "./server/start.js";

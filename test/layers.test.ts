@@ -11,13 +11,16 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   // Simulated sessions keep what they have seen with the code of the real client.
   sim: ["client/sessions", "core", "util"],
   api: ["core", "util"],
-  server: ["api", "core", "util"],
+  machine: ["api", "core", "util"],
+  "cluster-file": ["api", "core", "util"],
+  backup: ["cluster-file", "machine", "api", "core", "util"],
+  server: ["backup", "cluster-file", "machine", "api", "core", "util"],
   client: ["api/wire", "core/crdt", "core/ring", "util"],
-  testing: ["server", "client", "api", "core", "util"],
+  testing: ["server", "cluster-file", "machine", "client", "api", "core", "util"],
   // A browser loads only the files of web/. The pages take types from `#built/`, and the files of COPIES_FOR_PAGES.
   web: [],
-  cli: ["testing", "web", "sim", "server", "client", "api", "core", "util"],
-  "index.ts": ["server", "core"],
+  cli: ["testing", "web", "sim", "server", "backup", "cluster-file", "machine", "client", "api", "core", "util"],
+  "index.ts": ["server", "cluster-file", "core"],
 };
 /** The stubs in web/ that build.mjs replaces with a copy of a file of util/. Such a file may import nothing. */
 const COPIES_FOR_PAGES: Record<string, string> = {
@@ -142,6 +145,9 @@ test("the rule finds imports that go up or sideways, unknown folders, and the wo
     ["client/a.ts", 'const { Node } = await import("../core/node/node.js");'],
     ["client/a.ts", 'import { PROBLEMS } from "../api/problem.js";'],
     ["api/a.ts", 'import type { Edge } from "../server/edge/edge.js";'],
+    ["machine/storage/a.ts", 'import { NewBackup } from "../../backup/backup-folder.js";'],
+    ["cluster-file/a.ts", 'import { openLog } from "../machine/system/log.js";'],
+    ["backup/a.ts", 'import { openLayout } from "../server/data-directory.js";'],
     ["server/edge/a.ts", 'import type { HttpRequest } from "../http/server/http-call.js";'],
     ["server/layout/a.ts", 'import type { RouteCall } from "../http/routes/route.js";'],
     ["server/redis/a.ts", 'import { refuse } from "../http/server/responses.js";'],

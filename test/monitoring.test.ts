@@ -4,8 +4,8 @@ import { spawnSync } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { test } from "node:test";
 import { PROBLEMS } from "../src/api/problem.js";
-import { PromMeter } from "../src/server/system/meter.js";
-import { METRICS } from "../src/server/system/metrics.js";
+import { PromMeter } from "../src/machine/system/meter.js";
+import { METRICS } from "../src/machine/system/metrics.js";
 import { pageText, ROOT } from "./pages.js";
 
 test("every metric named in monitoring/ exists, and none by its former name", async () => {

@@ -7,7 +7,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { withBlock } from "../bench/shared/page-blocks.js";
 import { LIMITS } from "../src/core/config/limits.js";
-import { METRIC_GROUPS, type Metric } from "../src/server/system/metrics.js";
+import { METRIC_GROUPS, type Metric } from "../src/machine/system/metrics.js";
 import { clientLimits, clientReference } from "./reference/client.js";
 import { commandLists } from "./reference/commands.js";
 import { HTTP_LISTS } from "./reference/http.js";

@@ -13,11 +13,11 @@ import { PARAMETERS } from "../src/api/parameters.js";
 import { PROBLEMS } from "../src/api/problem.js";
 import { buildProgram } from "../src/cli/program.js";
 import * as client from "../src/client/client.js";
+import { clusterShape } from "../src/cluster-file/schema.js";
 import { DEFAULT_LIMITS } from "../src/core/config/limits.js";
 import * as index from "../src/index.js";
-import { clusterShape } from "../src/server/cluster-file/schema.js";
+import { METRICS } from "../src/machine/system/metrics.js";
 import { openApi } from "../src/server/http/openapi.js";
-import { METRICS } from "../src/server/system/metrics.js";
 import * as testing from "../src/testing/start-cluster.js";
 
 const FILE = fileURLToPath(new URL("../../test/released-names.txt", import.meta.url));

@@ -41,8 +41,8 @@ const FAILURE_LENGTH_MAX = 3000;
 const TOGETHER = [
   ["core/coordinator/", "core/agreement/", "core/feed/", "core/indexes/", "core/crdt/", "sim/"],
   ["core/"],
-  ["server/storage/", "server/system/", "server/transport/", "testing/", "util/"],
-  ["server/", "cluster/"],
+  ["machine/", "testing/", "util/"],
+  ["server/", "backup/", "cluster-file/", "cluster/"],
   ["client/"],
   [""],
 ];

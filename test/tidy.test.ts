@@ -40,9 +40,9 @@ test("folders are not too deep", () => {
   assert.deepEqual(deep, [], "folders are three deep");
 });
 
-test("server/ and sim/ implement the same ports", () => {
+test("machine/ and sim/ implement the same ports", () => {
   for (const port of ["clock", "random", "transport", "storage", "meter"]) {
-    for (const body of ["server", "sim"]) {
+    for (const body of ["machine", "sim"]) {
       const file = new RegExp(`^src/${body}/(${port}/|system/)?${port}\\.ts$`);
       assert.notEqual(
         sources.find((each) => file.test(each)),
@@ -139,8 +139,8 @@ test("no loop of a test waits without a deadline", () => {
 test("each wrapped library is imported by one module", () => {
   const wrapped = {
     murmurhash3js: "src/util/hash.ts",
-    "prom-client": "src/server/system/meter.ts",
-    pino: "src/server/system/log.ts",
+    "prom-client": "src/machine/system/meter.ts",
+    pino: "src/machine/system/log.ts",
     "@peculiar/x509": "src/cli/setup/certificates.ts",
   };
   for (const [library, home] of Object.entries(wrapped)) {

@@ -1,13 +1,13 @@
 /** Writes the archive of one node without a cluster, and times its fold over an empty backup. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import { Changes } from "../../src/backup/archive/changes.js";
+import { markRecord } from "../../src/backup/archive/files.js";
+import { fold } from "../../src/backup/archive/fold.js";
+import { ArchiveFolder } from "../../src/backup/archive/folder.js";
+import { Reach } from "../../src/backup/archive/reach.js";
 import { ARCHIVE_STEP_MS } from "../../src/core/config/archive.js";
 import { encodeStorageKey, orderedToken, ownRecord } from "../../src/core/replica/storage-keys.js";
-import { Changes } from "../../src/server/archive/changes.js";
-import { markRecord } from "../../src/server/archive/files.js";
-import { fold } from "../../src/server/archive/fold.js";
-import { ArchiveFolder } from "../../src/server/archive/folder.js";
-import { Reach } from "../../src/server/archive/reach.js";
 import { NO_BYTES, utf8 } from "../../src/util/bytes.js";
 import { tokenOf } from "../../src/util/hash.js";
 import { closingAfter, temporaryFolder } from "../shared/closing.js";

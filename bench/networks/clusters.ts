@@ -1,7 +1,7 @@
 /** The cluster of one build in one layout. Its start costs as much CPU time as a round, so conditions share it. */
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import type * as clusterFile from "../../src/server/cluster-file/cluster-file.js";
+import type * as murmurdb from "../../src/index.js";
 import type * as testCluster from "../../src/testing/test-cluster.js";
 import type { Launch, TestNode } from "../../src/testing/test-node.js";
 import { withSyncFaults } from "../../test/sync-faults.js";
@@ -41,8 +41,10 @@ export async function startBuild(keep: Keep, build: Build, layout: Layout): Prom
 
 /** The nodes of a test cluster tell only their addresses, so they get a configuration of their own. */
 async function withNames(build: Build, file: string): Promise<unknown> {
-  const { parseClusterFile } = await moduleIn<typeof clusterFile>(build, "server/cluster-file/cluster-file.js");
+  const { loadClusterFile } = await moduleIn<typeof murmurdb>(build, "index.js");
   const written = JSON.parse(readFileSync(file, "utf8")) as { nodes: { id: string; host: string }[] };
   const nodes = written.nodes.map((node) => ({ ...node, host: nameOfNode(node.id), bind: node.host }));
-  return parseClusterFile(JSON.stringify({ ...written, nodes, security: { allowedHosts: [GIVEN_NAME] } }), file);
+  const namedFile = `${file}.named`;
+  writeFileSync(namedFile, JSON.stringify({ ...written, nodes, security: { allowedHosts: [GIVEN_NAME] } }));
+  return loadClusterFile(namedFile);
 }

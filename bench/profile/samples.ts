@@ -65,7 +65,7 @@ function nativePartOf(functionName: string, callerUrl: string): string {
 
 function partOf(url: string): string {
   // V8 counts the native calls of better-sqlite3 for their callers, and this file does nothing but make them.
-  if (url.endsWith("/server/storage/table.js")) return SQLITE;
+  if (url.endsWith("/storage/table.js")) return SQLITE;
   const library = /.*\/node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(url)?.[1];
   if (library !== undefined) return library.startsWith("better-sqlite3") ? SQLITE : library;
   return /\/dist\/src\/([^/]+(?:\/[^/]+(?=\/))?)/.exec(url)?.[1] ?? "Node.js";

@@ -12,7 +12,7 @@ import { tmpdir } from "node:os";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { MurmurClient } from "../../src/client/client.js";
-import { writeStore } from "../../src/server/storage/open.js";
+import { writeStore } from "../../src/machine/storage/open.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
 import type { TestNode } from "../../src/testing/test-node.js";
 import { MAIN_FILE } from "../../test/process-cluster.js";

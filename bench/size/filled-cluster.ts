@@ -4,7 +4,7 @@
  */
 import { copyFileSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { writeStore } from "../../src/server/storage/open.js";
+import { writeStore } from "../../src/machine/storage/open.js";
 import { keyName } from "../../src/testing/load/plan.js";
 import type { ClusterOptions, TestCluster } from "../../src/testing/start-cluster.js";
 import { type Keep, temporaryFolder } from "../shared/closing.js";

@@ -4,11 +4,12 @@
  * A node copies only when it needs to. So the bench starts the node's process for that itself, with an empty folder, in
  * which each round makes a full backup.
  */
+
+import { copyInProcess } from "../../src/backup/archive/copy-process.js";
+import type { CopyOrder, CopyOutcome } from "../../src/backup/archive/own-copy.js";
+import { backedUpFile } from "../../src/backup/backup-folder.js";
+import { loadClusterFile } from "../../src/cluster-file/cluster-file.js";
 import type { ClusterConfig } from "../../src/core/config/cluster.js";
-import { copyInProcess } from "../../src/server/archive/copy-process.js";
-import type { CopyOrder, CopyOutcome } from "../../src/server/archive/own-copy.js";
-import { loadClusterFile } from "../../src/server/cluster-file/cluster-file.js";
-import { backedUpFile } from "../../src/server/storage/backup-folder.js";
 import { LoadProcess } from "../../src/testing/load/process.js";
 import { allErrors, type LoadReport } from "../../src/testing/load/report.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";

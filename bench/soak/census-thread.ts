@@ -1,7 +1,7 @@
 /** A thread that counts the records in the store of a running node. On the thread of the load, that would show as latency. */
 import { parentPort } from "node:worker_threads";
 import { SPACE } from "../../src/core/replica/storage-keys.js";
-import { connectReader } from "../../src/server/storage/open.js";
+import { connectReader } from "../../src/machine/storage/open.js";
 
 export type Sizes = Record<string, { records: number; bytes: number }>;
 

@@ -1,6 +1,6 @@
 /** The verdict of the soak: whether the curves have levelled off, under a load that the cluster has really served. */
 import { DEFAULT_LIMITS, MIB } from "../../src/core/config/limits.js";
-import { HELD_AT_LIMITS } from "../../src/server/storage/checkpoint.js";
+import { HELD_AT_LIMITS } from "../../src/machine/storage/checkpoint.js";
 import { spreadOf } from "../shared/spread.js";
 import type { Sample } from "./sampler.js";
 

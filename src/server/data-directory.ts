@@ -3,29 +3,20 @@
  * which the data was stored.
  */
 
+import { putFirstLayout, storedLayout } from "../core/cluster-log/first-layout.js";
 import { readStateRecord } from "../core/cluster-log/records.js";
 import type { ClusterConfig } from "../core/config/cluster.js";
 import { definitionsOf } from "../core/node/bucket-definitions.js";
-import { type Storage, StorageDamage, type Write } from "../core/ports.js";
+import type { Storage, Write } from "../core/ports.js";
 import { WHOLE_SHELF } from "../core/replica/buckets/shelf-records.js";
 import { storedBuckets } from "../core/replica/buckets/stored-buckets.js";
 import { ownKey, ownRecord, readOwnRecord, SPACE } from "../core/replica/storage-keys.js";
-import {
-  computeLayout,
-  decodeLayout,
-  describeDifference,
-  encodeLayout,
-  isRefusal,
-  type Layout,
-  type LayoutSpec,
-} from "../core/ring/layout.js";
+import { computeLayout, describeDifference, isRefusal, type Layout, type LayoutSpec } from "../core/ring/layout.js";
 import { layoutSpecOf } from "../core/ring/ring.js";
-import { equalBytes, MalformedBytes, utf8 } from "../util/bytes.js";
+import { equalBytes, utf8 } from "../util/bytes.js";
 import { keyHiddenByRules } from "./changed-redis-rules.js";
 import { hiddenRedisKeys } from "./hidden-redis-keys.js";
 import { knownRemoval } from "./removal.js";
-
-const RECORD_KEY = ownKey("layout");
 
 /** A reason why a node does not start with a cluster file, or does not serve a bucket. */
 export interface StartRefusal {
@@ -92,10 +83,6 @@ function checkedLayout(storage: Readable, spec: LayoutSpec): OpenedLayout | unde
   if (difference === undefined) return { ok: true, layout };
   const remedy = "set it back, or begin a new cluster with another data directory";
   return { ok: false, message: `the cluster file disagrees with the stored layout: ${difference}; ${remedy}` };
-}
-
-export function putFirstLayout(layout: Layout): Write {
-  return { key: RECORD_KEY, value: encodeLayout(layout) };
 }
 
 /** Deletes all that a store without records has noted under another layout, such as its ready partitions. */
@@ -171,17 +158,6 @@ export function misconfiguredBuckets(storage: Readable, file: ClusterConfig): St
   const state = readStateRecord(storage)?.state;
   const { misconfigured } = definitionsOf(asStored(storage, file), first, state, storedBuckets(storage));
   return [...misconfigured].map(([name, sentence]) => ({ at: ["buckets", name], sentence }));
-}
-
-/** The first layout of the cluster, as the store has it. */
-export function storedLayout(storage: Pick<Storage, "durable">): Layout | "damaged" | undefined {
-  try {
-    const stored = storage.durable(RECORD_KEY);
-    return stored === undefined ? undefined : decodeLayout(stored);
-  } catch (error) {
-    if (error instanceof StorageDamage || error instanceof MalformedBytes) return "damaged";
-    throw error;
-  }
 }
 
 const NAME_KEY = ownKey("cluster");

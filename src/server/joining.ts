@@ -4,6 +4,7 @@
  * Its cluster file cannot tell whether the cluster is new, or has run for years with other members. So the node first
  * tries each peer once. If one has the log, the node fetches the state and the first layout, and starts with those.
  */
+import { putFirstLayout } from "../core/cluster-log/first-layout.js";
 import { ask } from "../core/cluster-log/questions.js";
 import { putStateRecord } from "../core/cluster-log/records.js";
 import type { ClusterState } from "../core/cluster-log/state.js";
@@ -14,7 +15,7 @@ import { holdsRecords } from "../core/replica/storage-keys.js";
 import type { Layout } from "../core/ring/layout.js";
 import { Rpc } from "../core/rpc/rpc.js";
 import { Turn } from "../core/turn.js";
-import { forgetLayout, putFirstLayout } from "./data-directory.js";
+import { forgetLayout } from "./data-directory.js";
 
 interface JoiningDeps {
   readonly world: World;

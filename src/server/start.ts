@@ -10,6 +10,9 @@
 import { readFileSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import type { ProcessStatus } from "../api/reports/reports.js";
+import { NodeArchive } from "../backup/archive/node-archive.js";
+import { lastFileBeforeStop } from "../backup/archive/stop-note.js";
+import { fileSettingsOf } from "../cluster-file/file-settings.js";
 import { readStateRecord, type StateRecord } from "../core/cluster-log/records.js";
 import {
   type BucketConfig,
@@ -30,10 +33,21 @@ import { startDelayMs } from "../core/replica/start-delay.js";
 import { holdsRecords } from "../core/replica/storage-keys.js";
 import type { Layout } from "../core/ring/layout.js";
 import { layoutSpecOf, replicationText } from "../core/ring/ring.js";
-import { NodeArchive } from "./archive/node-archive.js";
-import { lastFileBeforeStop } from "./archive/stop-note.js";
+import { StorageOpenError } from "../machine/storage/errors.js";
+import { realDirectory } from "../machine/storage/files.js";
+import { openStorage, type SqliteStorage } from "../machine/storage/storage.js";
+import { Certificate } from "../machine/system/certificate.js";
+import { RealClock } from "../machine/system/clock.js";
+import { connectionsWithin, OPEN_FILES_LIMIT } from "../machine/system/file-descriptors.js";
+import { PromMeter } from "../machine/system/meter.js";
+import { closeToOthers } from "../machine/system/private-paths.js";
+import { RealRandom } from "../machine/system/random.js";
+import type { Facts } from "../machine/transport/facts.js";
+import { MemberVersions } from "../machine/transport/member-versions.js";
+import { PeerSecurity } from "../machine/transport/peer-security.js";
+import { isAboutRemoval, type Refusal, remedyOf } from "../machine/transport/refusals.js";
+import { TcpTransport } from "../machine/transport/transport.js";
 import { noteRedisRules } from "./changed-redis-rules.js";
-import { fileSettingsOf } from "./cluster-file/file-settings.js";
 import { asStored, noteCluster, noteSpelling, openLayout, startRefusals } from "./data-directory.js";
 import { noteRedisKeys } from "./hidden-redis-keys.js";
 import { createHttpServer, type HttpServer } from "./http/server/server.js";
@@ -44,21 +58,7 @@ import { redisProtocol } from "./redis/redis.js";
 import { MUST_REJOIN, type Rejoining, startRejoining } from "./rejoining.js";
 import { noteRemoval, removalText } from "./removal.js";
 import { type Host, type NodeReports, reportsOf } from "./status.js";
-import { StorageOpenError } from "./storage/errors.js";
-import { realDirectory } from "./storage/files.js";
-import { openStorage, type SqliteStorage } from "./storage/storage.js";
-import { Certificate } from "./system/certificate.js";
-import { RealClock } from "./system/clock.js";
-import { connectionsWithin, OPEN_FILES_LIMIT } from "./system/file-descriptors.js";
-import { PromMeter } from "./system/meter.js";
-import { closeToOthers } from "./system/private-paths.js";
-import { RealRandom } from "./system/random.js";
 import { type OpenAccess, openAccess, readTokens } from "./tokens-file.js";
-import type { Facts } from "./transport/facts.js";
-import { MemberVersions } from "./transport/member-versions.js";
-import { PeerSecurity } from "./transport/peer-security.js";
-import { isAboutRemoval, type Refusal, remedyOf } from "./transport/refusals.js";
-import { TcpTransport } from "./transport/transport.js";
 
 export interface StartOptions {
   /** The cluster's settings. A limit may also be given by its alias, as in cluster.yaml. */

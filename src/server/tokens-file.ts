@@ -4,9 +4,9 @@
 import type { SecurityConfig } from "../core/config/cluster.js";
 import type { SharedTokens } from "../core/node/node-api.js";
 import type { Cancel, Clock, Log, Meter } from "../core/ports.js";
+import { readSecret, watchFiles } from "../machine/system/secret-files.js";
 import { Access } from "./edge/access.js";
 import { parseTokens, type TokenRecord } from "./edge/tokens.js";
-import { readSecret, watchFiles } from "./system/secret-files.js";
 
 interface Ports {
   readonly clock: Clock;

@@ -151,7 +151,7 @@ export class NodeClock implements Clock {
 
   /**
    * Lets the process go on: timers that came due meanwhile run in a later event. Resume the network first, as
-   * server/system/clock.ts does.
+   * machine/system/clock.ts does.
    */
   resume(): void {
     const overdue = this.overdue ?? [];

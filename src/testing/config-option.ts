@@ -3,10 +3,10 @@
  */
 import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
+import { loadClusterShape, mistakeLine } from "../cluster-file/cluster-file.js";
+import { fileNamed } from "../cluster-file/data-home.js";
 import type { BucketSettings } from "../core/config/bucket-settings.js";
 import { type Replication, replicationFactor } from "../core/config/cluster.js";
-import { loadClusterShape, mistakeLine } from "../server/cluster-file/cluster-file.js";
-import { fileNamed } from "../server/cluster-file/data-home.js";
 import type { ClusterOptions, ClusterSettings } from "./options.js";
 
 /**

@@ -4,7 +4,7 @@
  */
 import type { ClusterConfig } from "../core/config/cluster.js";
 import type { NodeId } from "../core/ports.js";
-import { hasTag, type IsOwn } from "../server/system/own-messages.js";
+import { hasTag, type IsOwn } from "../machine/system/own-messages.js";
 import type { Faults } from "./fault-transport.js";
 import type { JsonRequest, JsonResponse } from "./json-request.js";
 

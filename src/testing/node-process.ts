@@ -2,7 +2,7 @@
  * The process of one node of a test cluster. It runs a node as in production, with a transport that can fail on
  * command. It ends together with the process of the test.
  */
-import "../server/system/v8-flags.js";
+import "../machine/system/v8-flags.js";
 import { get } from "node:http";
 import { createRequire } from "node:module";
 import { join } from "node:path";
@@ -11,7 +11,7 @@ import { FaultTransport } from "./fault-transport.js";
 import { jsonRequest } from "./json-request.js";
 import type { NodeMessage, Numbered, StartMessage, View } from "./node-messages.js";
 
-type ClusterFileModule = typeof import("../server/cluster-file/cluster-file.js");
+type ClusterFileModule = typeof import("../cluster-file/cluster-file.js");
 
 /** The node offers this at each of its starts, and so before the first command. */
 let emptyBucket: (bucket: string) => Promise<string | undefined>;
@@ -25,8 +25,8 @@ function begin({ version, faults, token, ...start }: StartMessage): void {
   // Static imports would be loaded before V8 has its flags, and `import()` takes a sixth more CPU time than `require`.
   const require = createRequire(import.meta.url);
   const { startNode, VERSION }: typeof import("../server/start.js") = require("../server/start.js");
-  const { loadClusterFile, mistakeLine }: ClusterFileModule = require("../server/cluster-file/cluster-file.js");
-  const { openLog }: typeof import("../server/system/log.js") = require("../server/system/log.js");
+  const { loadClusterFile, mistakeLine }: ClusterFileModule = require("../cluster-file/cluster-file.js");
+  const { openLog }: typeof import("../machine/system/log.js") = require("../machine/system/log.js");
   const { id, dataDir } = start;
   // If this release was installed while the test ran, the test has the settings in the form of its own release.
   const config = version === VERSION ? start.config : loadClusterFile(join(dataDir, "../../cluster.yaml"));

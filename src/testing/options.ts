@@ -8,6 +8,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { inspect } from "node:util";
+import { loadClusterFile } from "../cluster-file/cluster-file.js";
 import type {
   BucketSettings,
   DynamoDbSettings,
@@ -17,7 +18,6 @@ import type {
 } from "../core/config/bucket-settings.js";
 import { type ClusterConfig, type Durability, REDIS_BUCKET, type Replication } from "../core/config/cluster.js";
 import type { Limits } from "../core/config/limits.js";
-import { loadClusterFile } from "../server/cluster-file/cluster-file.js";
 import { foreignSetting } from "../util/foreign-settings.js";
 import { isObject } from "../util/json-value.js";
 import { nearestName, TIMER_MS_MAX } from "../util/text.js";

@@ -13,7 +13,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { finished, type Readable } from "node:stream";
 import { clearTimeout, setTimeout } from "../client/time/real-timers.js";
-import { hasTag, type IsOwn, nextOwnMessage, onOwnMessage } from "../server/system/own-messages.js";
+import { hasTag, type IsOwn, nextOwnMessage, onOwnMessage } from "../machine/system/own-messages.js";
 import type { Command, Confirmation, Numbered } from "./node-messages.js";
 
 /** The wait between two checks of `untilNone`. */

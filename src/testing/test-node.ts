@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { inspect } from "node:util";
 import type { NodeConfig } from "../core/config/cluster.js";
 import type { NodeId } from "../core/ports.js";
-import { hasTag } from "../server/system/own-messages.js";
+import { hasTag } from "../machine/system/own-messages.js";
 import { type Faults, NO_FAULTS, type Slowness } from "./fault-transport.js";
 import { type JsonRequest, type JsonResponse, jsonRequest } from "./json-request.js";
 import {

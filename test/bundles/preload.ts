@@ -23,7 +23,7 @@ function runBundle(name: string, file: string): void {
   // A code cache holds only for the flags with which it was made, and so does the one of Node's own modules. So the
   // flags change only when a node has loaded its code and started its thread.
   const setFlags = () => {
-    if (name === "test-node" || firstWord === "node") require("../../src/server/system/v8-flags.js");
+    if (name === "test-node" || firstWord === "node") require("../../src/machine/system/v8-flags.js");
   };
   const saveCache = (code = 0) => code === 0 && !existsSync(cache) && save(cache, script.createCachedData());
   if (cachedData === undefined) process.once("exit", saveCache);

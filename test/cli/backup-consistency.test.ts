@@ -6,14 +6,14 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { backupsIn } from "../../src/backup/backup-folder.js";
 import { firstState } from "../../src/core/cluster-log/founding.js";
 import { putStateRecord } from "../../src/core/cluster-log/records.js";
 import { noteOf } from "../../src/core/replica/store-notes.js";
 import { changeLayout, type Layout } from "../../src/core/ring/layout.js";
 import { layoutSpecOf } from "../../src/core/ring/ring.js";
 import { firstTopology } from "../../src/core/ring/topology.js";
-import { backupsIn } from "../../src/server/storage/backup-folder.js";
-import { ArchivedCluster } from "../server/archive/archived-cluster.js";
+import { ArchivedCluster } from "../backup/archive/archived-cluster.js";
 import { murmur, type Ran, temporaryFolder } from "./harness.js";
 
 const HALF = /may have half a transaction/;

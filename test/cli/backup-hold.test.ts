@@ -7,7 +7,7 @@ import type { AddressInfo } from "node:net";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { noteOf } from "../../src/core/replica/store-notes.js";
-import { connect, lockDirectory } from "../../src/server/storage/open.js";
+import { connect, lockDirectory } from "../../src/machine/storage/open.js";
 import { Machine } from "./backup-machine.js";
 
 type FakeResponse = readonly [status: number, body: object];

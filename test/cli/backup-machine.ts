@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { withBackup } from "../../src/backup/backup-entries.js";
 import { idOf, storedTokens, tokensRecord } from "../../src/core/replica/access-tokens/token-table.js";
 import { ownKey, ownRecord } from "../../src/core/replica/storage-keys.js";
+import { writeStore } from "../../src/machine/storage/open.js";
 import { hashOfToken, tokenLine } from "../../src/server/edge/tokens.js";
-import { withBackup } from "../../src/server/storage/backup-entries.js";
-import { writeStore } from "../../src/server/storage/open.js";
 import { murmur, type Ran, temporaryFolder } from "./harness.js";
 
 const lineOf = (id: string) =>

@@ -4,9 +4,9 @@ import { closeSync, openSync, readdirSync, rmSync, statSync, writeFileSync } fro
 import { join } from "node:path";
 import { PassThrough } from "node:stream";
 import { test } from "node:test";
+import { backupsIn, NewBackup } from "../../src/backup/backup-folder.js";
 import { within } from "../../src/cli/invocation.js";
 import { keepOutputPrivate } from "../../src/cli/setup/private-files.js";
-import { backupsIn, NewBackup } from "../../src/server/storage/backup-folder.js";
 import { POSIX } from "../posix.js";
 import { Machine } from "./backup-machine.js";
 import { FakeNode, murmur, reply, temporaryFolder } from "./harness.js";

@@ -17,8 +17,8 @@ import { type BenchOptions, settingsOf, slotsOf, withFittedRate } from "../../sr
 import { resultText } from "../../src/cli/bench/text.js";
 import { judged } from "../../src/cli/bench/verdict.js";
 import { buildProgram } from "../../src/cli/program.js";
+import { parseClusterFile } from "../../src/cluster-file/cluster-file.js";
 import { DEFAULT_LIMITS } from "../../src/core/config/limits.js";
-import { parseClusterFile } from "../../src/server/cluster-file/cluster-file.js";
 import { machineTimeIn } from "../../src/testing/load/machine-time.js";
 import { type Counts, Histogram, type LoadReport, merged, samplesFor } from "../../src/testing/load/report.js";
 import { SeededRandom, shuffled } from "../../src/util/seeded-random.js";

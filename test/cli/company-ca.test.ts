@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { createServer as createTlsServer } from "node:tls";
 import { newAuthority, newNodeCertificate } from "../../src/cli/setup/certificates.js";
-import { Certificate } from "../../src/server/system/certificate.js";
+import { Certificate } from "../../src/machine/system/certificate.js";
 import { SimMeter } from "../../src/sim/meter.js";
 import { eventually } from "../eventually.js";
 import { murmur, temporaryFolder } from "./harness.js";

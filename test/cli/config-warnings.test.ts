@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { warningsOf } from "../../src/cli/config/warnings.js";
-import { parseClusterFile } from "../../src/server/cluster-file/cluster-file.js";
+import { parseClusterFile } from "../../src/cluster-file/cluster-file.js";
 
 /** The warnings about a cluster of nodes in these racks; an empty rack is left out. */
 function warnings(racks: readonly string[], lines = "", hosts: readonly string[] = []): string[] {

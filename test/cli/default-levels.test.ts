@@ -1,13 +1,13 @@
 /** No command works at a weaker consistency level than its bucket has, unless a flag says so. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
+import { parseClusterFile } from "../../src/cluster-file/cluster-file.js";
 import { firstState } from "../../src/core/cluster-log/founding.js";
 import type { BucketConfig, ClusterConfig } from "../../src/core/config/cluster.js";
 import { LiveConfig } from "../../src/core/node/live-config.js";
 import { computeLayout, type Layout } from "../../src/core/ring/layout.js";
 import { layoutSpecOf } from "../../src/core/ring/ring.js";
 import { firstTopology } from "../../src/core/ring/topology.js";
-import { parseClusterFile } from "../../src/server/cluster-file/cluster-file.js";
 import { FakeNode, murmur, problem, reply } from "./harness.js";
 
 /** A node whose bucket `b` has these settings. Each letter of `datacenters` is a member that owns a replica. */

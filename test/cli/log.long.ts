@@ -86,7 +86,7 @@ test("a node goes on serving while nothing reads its log, and says later what wa
   }
 });
 
-const LOG = new URL("../../src/server/system/log.js", import.meta.url).href;
+const LOG = new URL("../../src/machine/system/log.js", import.meta.url).href;
 /** Writes 3 MiB of lines that nobody reads yet, then says so, and writes one more when they were read. */
 const FLOOD = `
   const { openLog } = await import(${JSON.stringify(LOG)});

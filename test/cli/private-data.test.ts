@@ -4,13 +4,13 @@ import { chmodSync, closeSync, mkdirSync, openSync, rmSync, statSync, writeFileS
 import { dirname, join } from "node:path";
 import { PassThrough } from "node:stream";
 import { test } from "node:test";
+import { backupsIn } from "../../src/backup/backup-folder.js";
 import { OutputFile, Stdout } from "../../src/cli/export/output.js";
 import { RejectedFile } from "../../src/cli/import/rejected-file.js";
 import { within } from "../../src/cli/invocation.js";
+import { loadClusterFile } from "../../src/cluster-file/cluster-file.js";
 import type { ClusterConfig } from "../../src/core/config/cluster.js";
-import { loadClusterFile } from "../../src/server/cluster-file/cluster-file.js";
 import { type StartOutcome, startNode } from "../../src/server/start.js";
-import { backupsIn } from "../../src/server/storage/backup-folder.js";
 import { freePorts } from "../../src/testing/processes.js";
 import { POSIX } from "../posix.js";
 import { Machine } from "./backup-machine.js";

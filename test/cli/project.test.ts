@@ -5,8 +5,8 @@ import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { defaultFile, expectNoDataInPackage, projectAt } from "../../src/cli/connection/project.js";
 import { shellWord } from "../../src/cli/output/terminal.js";
+import { parseClusterFile } from "../../src/cluster-file/cluster-file.js";
 import type { ClusterConfig } from "../../src/core/config/cluster.js";
-import { parseClusterFile } from "../../src/server/cluster-file/cluster-file.js";
 import { POSIX } from "../posix.js";
 import { murmurIn, temporaryFolder } from "./harness.js";
 

@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { test } from "node:test";
+import { backupsIn, filesOf, type NodeBackup } from "../../src/backup/backup-folder.js";
 import { encodeStorageKey } from "../../src/core/replica/storage-keys.js";
-import { backupsIn, filesOf, type NodeBackup } from "../../src/server/storage/backup-folder.js";
-import { connect, lockDirectory } from "../../src/server/storage/open.js";
-import { Table } from "../../src/server/storage/table.js";
+import { connect, lockDirectory } from "../../src/machine/storage/open.js";
+import { Table } from "../../src/machine/storage/table.js";
 import { Machine } from "./backup-machine.js";
 
 const NODES = ["n1", "n2"];

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { rmSync, writeFileSync } from "node:fs";
 import { type TestContext, test } from "node:test";
+import { changedTokens } from "../../src/backup/archive/changed-tokens.js";
 import type { Write } from "../../src/cli/export/exported.js";
 import { backupSource } from "../../src/cli/export/from-backup.js";
 import type { RewindOptions } from "../../src/cli/rewind/options.js";
@@ -10,10 +11,9 @@ import { addressText, differing, type PastRecord, walkOf } from "../../src/cli/r
 import { PointInTime } from "../../src/cli/stores/point-in-time.js";
 import { encodeHint, hintKey } from "../../src/core/replica/hint-index.js";
 import { encodeStorageKey, orderedToken } from "../../src/core/replica/storage-keys.js";
-import { changedTokens } from "../../src/server/archive/changed-tokens.js";
 import { NO_BYTES, utf8 } from "../../src/util/bytes.js";
 import { tokenOf } from "../../src/util/hash.js";
-import { ArchivedCluster, readiness, timeAt } from "../server/archive/archived-cluster.js";
+import { ArchivedCluster, readiness, timeAt } from "../backup/archive/archived-cluster.js";
 
 const tokenOfKey = (key: string) => orderedToken(tokenOf(utf8(key)));
 const [A, B, C] = ["a", "b", "c"].sort((a, b) => Number(tokenOfKey(a) - tokenOfKey(b))) as [string, string, string];

@@ -9,7 +9,7 @@ import { after, before, test } from "node:test";
 import { instantText, restorablePeriods } from "../../src/cli/stores/as-of.js";
 import { VALUE_JSON } from "../../src/core/crdt/redis/redis-value.js";
 import { ownKey } from "../../src/core/replica/storage-keys.js";
-import { loadSqlite } from "../../src/server/storage/sqlite-library.js";
+import { loadSqlite } from "../../src/machine/storage/sqlite-library.js";
 import { eventually } from "../eventually.js";
 import { startCluster } from "../patient-cluster.js";
 import { MAIN_FILE, ProcessCluster } from "../process-cluster.js";

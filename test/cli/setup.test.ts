@@ -9,12 +9,12 @@ import { certificatesIn } from "../../src/cli/setup/certificate-facts.js";
 import { newAuthority, newNodeCertificate } from "../../src/cli/setup/certificates.js";
 import { fileMistakes, fileWarnings, startTrouble } from "../../src/cli/setup/check-security-files.js";
 import { type AuthorityChange, type IssuedFiles, issueFiles, type NodeCertificate } from "../../src/cli/setup/issue.js";
+import { loadClusterFile } from "../../src/cluster-file/cluster-file.js";
 import type { ClusterConfig, TlsFiles } from "../../src/core/config/cluster.js";
 import type { Clock } from "../../src/core/ports.js";
-import { loadClusterFile } from "../../src/server/cluster-file/cluster-file.js";
+import { Certificate } from "../../src/machine/system/certificate.js";
+import { isIssuer, readTlsFiles } from "../../src/machine/system/tls.js";
 import { hashOfToken, parseTokens } from "../../src/server/edge/tokens.js";
-import { Certificate } from "../../src/server/system/certificate.js";
-import { isIssuer, readTlsFiles } from "../../src/server/system/tls.js";
 import { murmurIn, temporaryFolder } from "./harness.js";
 
 const NODES =

@@ -5,7 +5,7 @@ import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { type Bucket, MurmurClient } from "../../src/client/client.js";
-import { hasField } from "../../src/server/system/own-messages.js";
+import { hasField } from "../../src/machine/system/own-messages.js";
 import { Forked } from "../../src/testing/processes.js";
 import { startCluster } from "../../src/testing/start-cluster.js";
 import { TIMER_MS_MAX } from "../../src/util/text.js";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { ttlOf } from "../../src/client/checks/arguments.js";
-import { parseClusterFile } from "../../src/server/cluster-file/cluster-file.js";
+import { parseClusterFile } from "../../src/cluster-file/cluster-file.js";
 import { durationText } from "../../src/util/text.js";
 import { murmur } from "../cli/harness.js";
 import { type OneNode, startOneNode } from "../one-node.js";

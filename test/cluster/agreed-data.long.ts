@@ -4,7 +4,7 @@ import { cpSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { SPACE } from "../../src/core/replica/storage-keys.js";
-import { loadSqlite } from "../../src/server/storage/sqlite-library.js";
+import { loadSqlite } from "../../src/machine/storage/sqlite-library.js";
 import { eventually } from "../eventually.js";
 import { DETECTS_FAILURES } from "../patience.js";
 import { type Answer, eachOf, ProcessCluster } from "../process-cluster.js";

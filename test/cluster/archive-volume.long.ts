@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import type { ArchiveStatus } from "../../src/api/reports/reports.js";
 import { restorablePeriods } from "../../src/cli/stores/as-of.js";
-import { fileSystemOf } from "../../src/server/storage/disk-room.js";
+import { fileSystemOf } from "../../src/machine/storage/disk-room.js";
 import { murmur, temporaryFolder } from "../cli/harness.js";
 import { eventually, thinkTime } from "../eventually.js";
 import { ProcessCluster } from "../process-cluster.js";

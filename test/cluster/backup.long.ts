@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import type { NodeBackup } from "../../src/server/storage/backup-folder.js";
+import type { NodeBackup } from "../../src/backup/backup-folder.js";
 import { murmur } from "../cli/harness.js";
 import { eachOf, ProcessCluster, TYPED_BUCKETS } from "../process-cluster.js";
 

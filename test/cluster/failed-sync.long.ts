@@ -7,11 +7,11 @@ import { randomBytes } from "node:crypto";
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { NEW_STORE_FORMAT } from "../../src/server/storage/format.js";
+import { NEW_STORE_FORMAT } from "../../src/machine/storage/format.js";
 import { eventually } from "../eventually.js";
+import { createStore } from "../machine/storage/storage-real.js";
 import { DETECTS_FAILURES } from "../patience.js";
 import { ProcessCluster } from "../process-cluster.js";
-import { createStore } from "../server/storage/storage-real.js";
 import { LossyDisk } from "./lossy-disk.js";
 
 /** The smallest limit, so that the log is copied into the database every few writes. */

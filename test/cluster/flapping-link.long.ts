@@ -1,8 +1,8 @@
 /** What operators learn of real nodes whose links keep breaking, although each is up at most moments. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
+import { loadClusterFile } from "../../src/cluster-file/cluster-file.js";
 import type { ClusterConfig } from "../../src/core/config/cluster.js";
-import { loadClusterFile } from "../../src/server/cluster-file/cluster-file.js";
 import { murmur } from "../cli/harness.js";
 import { eventually, thinkTime } from "../eventually.js";
 import { statusAt } from "../failing-disks.js";

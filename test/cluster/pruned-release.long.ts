@@ -47,7 +47,7 @@ test("a thread still starts, such as that of a rebuild", { skip: process.platfor
     script,
     `import { rmdirSync } from "node:fs";
     import { DEFAULT_LIMITS as limits } from ${urlOf("core/config/limits")};
-    import { openStorage } from ${urlOf("server/storage/storage")};
+    import { openStorage } from ${urlOf("machine/storage/storage")};
     const storage = openStorage({ dir: process.argv[2], durability: "os", limits });
     rmdirSync(process.cwd());
     storage.rebuild((entries) => storage.close(() => process.stdout.write(String(entries))));

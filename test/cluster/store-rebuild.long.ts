@@ -7,7 +7,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { ALL_RECORDS } from "../../src/core/replica/storage-keys.js";
-import { connect } from "../../src/server/storage/open.js";
+import { connect } from "../../src/machine/storage/open.js";
 import { eventually } from "../eventually.js";
 import { eachOf, ProcessCluster } from "../process-cluster.js";
 

@@ -1,6 +1,6 @@
 /** Makes the tables of docs/reference/configuration.md from the schema of cluster.yaml. */
 import { z } from "zod";
-import { clusterShape, NAME_EXPECTED } from "../../src/server/cluster-file/schema.js";
+import { clusterShape, NAME_EXPECTED } from "../../src/cluster-file/schema.js";
 import { codeList, tableOf } from "./markdown.js";
 
 interface Setting {

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
-import { connectionsWithin } from "../../src/server/system/file-descriptors.js";
+import { connectionsWithin } from "../../src/machine/system/file-descriptors.js";
 import { murmur } from "../cli/harness.js";
 import { Deadline, eventually } from "../eventually.js";
 import { MAIN_FILE, ProcessCluster } from "../process-cluster.js";

@@ -1,9 +1,9 @@
 /** The stored layout: written at the first start, and never changed or guessed afterwards. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { parseClusterFile } from "../../src/cluster-file/cluster-file.js";
 import type { ClusterConfig } from "../../src/core/config/cluster.js";
 import type { LayoutSpec } from "../../src/core/ring/layout.js";
-import { parseClusterFile } from "../../src/server/cluster-file/cluster-file.js";
 import { asStored, noteSpelling, type OpenedLayout, openLayout } from "../../src/server/data-directory.js";
 import { SimClock } from "../../src/sim/clock.js";
 import { SimDisk } from "../../src/sim/disk.js";

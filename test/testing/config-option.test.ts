@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
-import { loadClusterFile } from "../../src/server/cluster-file/cluster-file.js";
+import { loadClusterFile } from "../../src/cluster-file/cluster-file.js";
 import { startCluster } from "../../src/testing/start-cluster.js";
 import { TestCluster } from "../../src/testing/test-cluster.js";
 import { temporaryFolder } from "../cli/harness.js";

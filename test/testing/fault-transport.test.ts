@@ -5,8 +5,8 @@ import { SimClock } from "../../src/sim/clock.js";
 import { SimRandom } from "../../src/sim/random.js";
 import { CALM, SimNetwork } from "../../src/sim/transport.js";
 import { type Faults, FaultTransport, NO_FAULTS } from "../../src/testing/fault-transport.js";
-import { simulatedFleet } from "../server/transport/sim-fleet.js";
-import { transportSuite } from "../server/transport/transport.suite.js";
+import { simulatedFleet } from "../machine/transport/sim-fleet.js";
+import { transportSuite } from "../machine/transport/transport.suite.js";
 
 const HELD_BYTES_MAX = 1000;
 

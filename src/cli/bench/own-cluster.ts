@@ -8,9 +8,9 @@
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parse, stringify } from "yaml";
+import { loadClusterFile, parseClusterFile } from "../../cluster-file/cluster-file.js";
 import type { ClusterConfig, NodeConfig, Replication } from "../../core/config/cluster.js";
 import { hedgePolicyText } from "../../core/config/hedge-policy.js";
-import { loadClusterFile, parseClusterFile } from "../../server/cluster-file/cluster-file.js";
 import { SLOT_MS } from "../../testing/load/plan.js";
 import { type ClusterOptions, startCluster, type TestCluster } from "../../testing/start-cluster.js";
 import { durationText, TIMER_MS_MAX } from "../../util/text.js";

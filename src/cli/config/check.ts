@@ -2,7 +2,7 @@
  * `murmur config check`: reads the cluster file, loads its merge functions, and compares it with the stores on this
  * machine. It needs no running cluster.
  */
-import { type ClusterConfig, isLocal } from "../../core/config/cluster.js";
+
 import {
   type ConfigMistake,
   loadClusterFile,
@@ -10,7 +10,8 @@ import {
   mistakeLine,
   mistakesAt,
   parseClusterFile,
-} from "../../server/cluster-file/cluster-file.js";
+} from "../../cluster-file/cluster-file.js";
+import { type ClusterConfig, isLocal } from "../../core/config/cluster.js";
 import type { StartRefusal } from "../../server/data-directory.js";
 import { type MergeRefusal, Mergers } from "../../server/merge-function/runner.js";
 import { configPath, sourceOf } from "../connection/cluster.js";

@@ -2,8 +2,8 @@
  * `murmur config limits`: each limit with its value in the cluster file, its default, its range and its reason.
  */
 
+import { LIMIT_PAIRS } from "../../cluster-file/rules.js";
 import { LIMITS } from "../../core/config/limits.js";
-import { LIMIT_PAIRS } from "../../server/cluster-file/rules.js";
 import { type ClusterOptions, configPath, loadConfig } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { paint, print, printJson, shown } from "../output/terminal.js";

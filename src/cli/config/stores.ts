@@ -8,9 +8,9 @@ import { readStateRecord } from "../../core/cluster-log/records.js";
 import { type ClusterState, isLater, kindOfRecords, positionOf } from "../../core/cluster-log/state.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import { missingCopiesOf, missingCopiesText } from "../../core/ring/missing-copies.js";
+import { inspectStore } from "../../machine/storage/inspect.js";
 import { misconfiguredBuckets, type StartRefusal, startRefusals } from "../../server/data-directory.js";
 import { presentBuckets } from "../../server/present-buckets.js";
-import { inspectStore } from "../../server/storage/inspect.js";
 import { list } from "../../util/words.js";
 import type { ConfigWarning } from "./warnings.js";
 

@@ -18,14 +18,9 @@ import type { MembersReport } from "../../api/reports/layout-reports.js";
 import type { ItemResponse } from "../../api/responses.js";
 import { problemSubjectOf } from "../../client/problem-subjects.js";
 import { mayBeForCaller, parsedProblem } from "../../client/requests/foreign-responses.js";
+import { type ConfigMistake, loadClusterFile, mistakeLine, parseClusterFile } from "../../cluster-file/cluster-file.js";
 import { ASK_ANOTHER_NODE } from "../../core/cluster-log/log-api.js";
 import type { ClusterConfig, NodeConfig } from "../../core/config/cluster.js";
-import {
-  type ConfigMistake,
-  loadClusterFile,
-  mistakeLine,
-  parseClusterFile,
-} from "../../server/cluster-file/cluster-file.js";
 import { isAdministration } from "../../server/edge/tokens.js";
 import { tryParseJson } from "../../util/exact-json.js";
 import { authority, isLocalUrl, mayHaveSecret, withoutSecrets } from "../../util/network.js";

@@ -11,8 +11,8 @@ import { homedir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { stringify } from "yaml";
+import { homeOf } from "../../cluster-file/data-home.js";
 import { type ClusterConfig, EXACT_BUCKET } from "../../core/config/cluster.js";
-import { homeOf } from "../../server/cluster-file/data-home.js";
 import { failure } from "../exit.js";
 import { shellWord } from "../output/terminal.js";
 

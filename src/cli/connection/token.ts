@@ -4,7 +4,7 @@
  */
 
 import { existsSync } from "node:fs";
-import { readSecret } from "../../server/system/secret-files.js";
+import { readSecret } from "../../machine/system/secret-files.js";
 import { isLocalUrl } from "../../util/network.js";
 import { failure, usage } from "../exit.js";
 import { invocation, perInvocation } from "../invocation.js";

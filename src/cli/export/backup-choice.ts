@@ -4,10 +4,10 @@
  */
 import { existsSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
-import { type Backup, backupsIn, isUpTo, type NodeBackup } from "../../server/storage/backup-folder.js";
-import type { BackedUpBucket } from "../../server/storage/merged-backup/bucket.js";
-import type { Coverage } from "../../server/storage/merged-backup/coverage.js";
-import { OpenPart } from "../../server/storage/merged-backup/part.js";
+import { type Backup, backupsIn, isUpTo, type NodeBackup } from "../../backup/backup-folder.js";
+import type { BackedUpBucket } from "../../backup/merged-backup/bucket.js";
+import type { Coverage } from "../../backup/merged-backup/coverage.js";
+import { OpenPart } from "../../backup/merged-backup/part.js";
 import { failure, usage } from "../exit.js";
 import { commandLine, counted, grouped, say, shellWord } from "../output/terminal.js";
 import { partitionsText, restoredMembers } from "../stores/backup-fit.js";

@@ -5,6 +5,13 @@
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
+import type { Folded } from "../../backup/archive/fold.js";
+import type { Backup } from "../../backup/backup-folder.js";
+import { type BackedUpBucket, bucketInBackup } from "../../backup/merged-backup/bucket.js";
+import { Coverage } from "../../backup/merged-backup/coverage.js";
+import { type MergedRecord, MergedRecords } from "../../backup/merged-backup/merged-records.js";
+import { hasKeyPrefix, type OpenPart } from "../../backup/merged-backup/part.js";
+import { settingsInBackup } from "../../backup/merged-backup/settings.js";
 import {
   bucketIn,
   encodeStorageKey,
@@ -20,15 +27,8 @@ import {
   sortIn,
 } from "../../core/replica/storage-keys.js";
 import { publicNameOf } from "../../core/ring/generations.js";
-import type { Folded } from "../../server/archive/fold.js";
 import type { Definition } from "../../server/dynamodb/tables/definition.js";
 import { CATALOG_KEY, catalogOf } from "../../server/edge/table-buckets.js";
-import type { Backup } from "../../server/storage/backup-folder.js";
-import { type BackedUpBucket, bucketInBackup } from "../../server/storage/merged-backup/bucket.js";
-import { Coverage } from "../../server/storage/merged-backup/coverage.js";
-import { type MergedRecord, MergedRecords } from "../../server/storage/merged-backup/merged-records.js";
-import { hasKeyPrefix, type OpenPart } from "../../server/storage/merged-backup/part.js";
-import { settingsInBackup } from "../../server/storage/merged-backup/settings.js";
 import { asBuffer, MalformedBytes, utf8 } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
 import { append } from "../../util/long-lists.js";

@@ -16,7 +16,7 @@ import {
   writeSync,
 } from "node:fs";
 import { gzipSync } from "node:zlib";
-import { PRIVATE_FILE } from "../../server/system/private-paths.js";
+import { PRIVATE_FILE } from "../../machine/system/private-paths.js";
 import { usage } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { say, shellWord } from "../output/terminal.js";

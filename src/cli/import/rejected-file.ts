@@ -5,7 +5,7 @@
  */
 import { isUtf8 } from "node:buffer";
 import { closeSync, fstatSync, openSync, readSync, truncateSync, writeSync } from "node:fs";
-import { PRIVATE_FILE } from "../../server/system/private-paths.js";
+import { PRIVATE_FILE } from "../../machine/system/private-paths.js";
 import { usage } from "../exit.js";
 import type { Rejected } from "./batches.js";
 

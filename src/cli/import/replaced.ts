@@ -3,7 +3,7 @@
  * SQLite database on disk, because those of a large file do not fit in memory.
  */
 import type Sqlite from "better-sqlite3";
-import { loadSqlite } from "../../server/storage/sqlite-library.js";
+import { loadSqlite } from "../../machine/storage/sqlite-library.js";
 
 export class SeenKeys {
   replaced = 0;

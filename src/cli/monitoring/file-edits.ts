@@ -4,10 +4,10 @@
 
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import type { FileSettings, SettingsReport } from "../../api/reports/settings-reports.js";
+import { fileSettingsOf, INHERITED, placeText } from "../../cluster-file/file-settings.js";
 import type { ClusterConfig, Replication } from "../../core/config/cluster.js";
 import { hasFewerCopies } from "../../core/ring/missing-copies.js";
 import { replicationText } from "../../core/ring/ring.js";
-import { fileSettingsOf, INHERITED, placeText } from "../../server/cluster-file/file-settings.js";
 import { type Finding, finding, named } from "../../server/survey/verdict.js";
 
 type Fields = FileSettings["general"];

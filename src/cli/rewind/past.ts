@@ -8,12 +8,12 @@
 
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import type { ClusterStatus } from "../../api/reports/reports.js";
+import { changedTokens } from "../../backup/archive/changed-tokens.js";
 import { clusterIdOf } from "../../core/cluster-log/founding.js";
 import { ARCHIVE_STEP_MS } from "../../core/config/archive.js";
 import { agreed } from "../../core/crdt/agreement/agreed.js";
 import { tokenIn } from "../../core/replica/storage-keys.js";
 import { publicNameOf } from "../../core/ring/generations.js";
-import { changedTokens } from "../../server/archive/changed-tokens.js";
 import type { Definition } from "../../server/dynamodb/tables/definition.js";
 import { failure, usage } from "../exit.js";
 import { type BackupSource, backupSource, NoSuchBucket } from "../export/from-backup.js";

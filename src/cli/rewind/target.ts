@@ -3,8 +3,8 @@
  */
 import type { BucketReport, BucketsReport } from "../../api/reports/bucket-reports.js";
 import type { ClusterStatus } from "../../api/reports/reports.js";
+import { settingsInBackup } from "../../backup/merged-backup/settings.js";
 import type { Definition } from "../../server/dynamodb/tables/definition.js";
-import { settingsInBackup } from "../../server/storage/merged-backup/settings.js";
 import { checkBucket } from "../arguments.js";
 import { createBucket } from "../bucket/create.js";
 import { setBucket } from "../bucket/set.js";

@@ -8,7 +8,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterStatus } from "../../api/reports/reports.js";
-import { backupAt, backupsIn, msOfTime } from "../../server/storage/backup-folder.js";
+import { backupAt, backupsIn, msOfTime } from "../../backup/backup-folder.js";
 import { CommandFailure, failure } from "../exit.js";
 import { commandLine, say } from "../output/terminal.js";
 import { clusterFolderOf } from "../stores/archive-folder.js";

@@ -4,8 +4,8 @@
  */
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { withBackup } from "../../backup/backup-entries.js";
 import { presentBuckets } from "../../server/present-buckets.js";
-import { withBackup } from "../../server/storage/backup-entries.js";
 import { configPath, loadConfig } from "../connection/cluster.js";
 import { defaultFile, isPackageFile, projectAt } from "../connection/project.js";
 import { say, shown } from "../output/terminal.js";

@@ -7,9 +7,9 @@
  */
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { withBackup } from "../../backup/backup-entries.js";
 import { type ClusterConfig, EXACT_LINE, REDIS_BUCKET } from "../../core/config/cluster.js";
 import { holdsValues, wasExact } from "../../server/hidden-redis-keys.js";
-import { withBackup } from "../../server/storage/backup-entries.js";
 import { mergedIf } from "../connection/project.js";
 import { failure } from "../exit.js";
 import { say, shown } from "../output/terminal.js";

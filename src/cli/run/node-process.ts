@@ -3,7 +3,7 @@
  * When `murmur up` is killed, the IPC channel closes, and the node stops by itself.
  */
 import { fileURLToPath } from "node:url";
-import { hasTag } from "../../server/system/own-messages.js";
+import { hasTag } from "../../machine/system/own-messages.js";
 import type { Faults } from "../../testing/fault-transport.js";
 import { isStartupReport } from "../../testing/node-messages.js";
 import { Forked } from "../../testing/processes.js";

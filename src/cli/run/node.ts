@@ -6,9 +6,9 @@
 import { join, resolve } from "node:path";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Log } from "../../core/ports.js";
+import { loadSqlite } from "../../machine/storage/sqlite-library.js";
+import { type LogFormat, openLog } from "../../machine/system/log.js";
 import { type RunningNode, type StartOptions, type StartOutcome, startNode } from "../../server/start.js";
-import { loadSqlite } from "../../server/storage/sqlite-library.js";
-import { type LogFormat, openLog } from "../../server/system/log.js";
 import { FaultTransport } from "../../testing/fault-transport.js";
 import type { NodeMessage, Numbered } from "../../testing/node-messages.js";
 import { checkNodeIds } from "../arguments.js";

@@ -13,8 +13,8 @@ import {
   NEW_AUTHORITY,
   notAfterMs,
   readTlsFiles,
-} from "../../server/system/tls.js";
-import { handshakeTrouble } from "../../server/system/trial-handshake.js";
+} from "../../machine/system/tls.js";
+import { handshakeTrouble } from "../../machine/system/trial-handshake.js";
 import { shown } from "../output/terminal.js";
 
 /** The node of a certificate, and the names and addresses that others dial. */

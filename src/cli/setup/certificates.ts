@@ -24,7 +24,7 @@ import {
   X509CertificateGenerator,
 } from "@peculiar/x509";
 import { nodeUri } from "../../core/config/cluster.js";
-import { handshakeTrouble } from "../../server/system/trial-handshake.js";
+import { handshakeTrouble } from "../../machine/system/trial-handshake.js";
 import { failure } from "../exit.js";
 import type { NodeNames } from "./certificate-facts.js";
 

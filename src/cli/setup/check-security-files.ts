@@ -4,11 +4,11 @@
 import type { X509Certificate } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
+import { type ConfigMistake, mistakesAt, type Path } from "../../cluster-file/cluster-file.js";
 import { type ClusterConfig, nodeUri, tlsFilesOf } from "../../core/config/cluster.js";
-import { type ConfigMistake, mistakesAt, type Path } from "../../server/cluster-file/cluster-file.js";
+import { readSecret } from "../../machine/system/secret-files.js";
+import { dayOf, expiryOf, isIssuer, readTlsFiles } from "../../machine/system/tls.js";
 import { parseTokens } from "../../server/edge/tokens.js";
-import { readSecret } from "../../server/system/secret-files.js";
-import { dayOf, expiryOf, isIssuer, readTlsFiles } from "../../server/system/tls.js";
 import type { ConfigWarning } from "../config/warnings.js";
 import { shown } from "../output/terminal.js";
 import { caExpiryOf, caExpiryWarning, certificatesIn, expiresSoon, troubleOf, urisOf } from "./certificate-facts.js";

@@ -4,9 +4,9 @@
 import { existsSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { stringify } from "yaml";
+import { mistakeLine, parseClusterFile } from "../../cluster-file/cluster-file.js";
+import { defaultReplication } from "../../cluster-file/rules.js";
 import type { TlsFiles } from "../../core/config/cluster.js";
-import { mistakeLine, parseClusterFile } from "../../server/cluster-file/cluster-file.js";
-import { defaultReplication } from "../../server/cluster-file/rules.js";
 import { projectAt } from "../connection/project.js";
 import { BACKUP_TOKEN_FILE } from "../connection/token.js";
 import { EXIT, type ExitCode, usage } from "../exit.js";

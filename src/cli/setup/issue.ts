@@ -6,9 +6,9 @@ import { createPrivateKey, type KeyObject, type X509Certificate } from "node:cry
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, join, relative, resolve, sep } from "node:path";
 import type { ClusterConfig, TlsFiles } from "../../core/config/cluster.js";
+import { readSecret } from "../../machine/system/secret-files.js";
+import { dayOf, isIssuer, NEW_AUTHORITY, notAfterMs } from "../../machine/system/tls.js";
 import { hashOfToken, newToken, type Role, tokenLine } from "../../server/edge/tokens.js";
-import { readSecret } from "../../server/system/secret-files.js";
-import { dayOf, isIssuer, NEW_AUTHORITY, notAfterMs } from "../../server/system/tls.js";
 import { BACKUP_TOKEN_FILE } from "../connection/token.js";
 import { failure } from "../exit.js";
 import {

@@ -2,7 +2,7 @@
  * The process that runner.ts starts. It runs one command at a time, and reports when all its output is written.
  */
 import { isatty, ReadStream } from "node:tty";
-import "../../server/system/process-guards.js";
+import "../../machine/system/process-guards.js";
 import { loadAxios } from "../connection/cluster.js";
 import { keepConnections } from "../connection/tls.js";
 import { EXIT, usage } from "../exit.js";

@@ -6,7 +6,7 @@
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { constants } from "node:os";
-import { hasField, onOwnMessage } from "../../server/system/own-messages.js";
+import { hasField, onOwnMessage } from "../../machine/system/own-messages.js";
 import { invocation } from "../invocation.js";
 import type { Settings } from "./settings.js";
 

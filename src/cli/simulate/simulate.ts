@@ -8,7 +8,7 @@
 import { availableParallelism } from "node:os";
 import { setFlagsFromString } from "node:v8";
 import { Worker } from "node:worker_threads";
-import { hasField, onOwnMessage } from "../../server/system/own-messages.js";
+import { hasField, onOwnMessage } from "../../machine/system/own-messages.js";
 import { Checks } from "../../sim/checkers/checks.js";
 import { PROBES } from "../../sim/probes.js";
 import { drawScript } from "../../sim/script/draw.js";

@@ -3,10 +3,10 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { namesIn } from "../../server/archive/files.js";
-import { Reach } from "../../server/archive/reach.js";
-import { backupsFolderOf, type Series, seriesIn } from "../../server/archive/series.js";
-import { errorCode } from "../../server/storage/errors.js";
+import { namesIn } from "../../backup/archive/files.js";
+import { Reach } from "../../backup/archive/reach.js";
+import { backupsFolderOf, type Series, seriesIn } from "../../backup/archive/series.js";
+import { errorCode } from "../../machine/storage/errors.js";
 import { configPath, loadConfig } from "../connection/cluster.js";
 import { usage } from "../exit.js";
 import { shown } from "../output/terminal.js";

@@ -1,9 +1,10 @@
 /**
  * The times of `--as-of`: how they are written, and which ones can be restored.
  */
+
+import type { Reach, RestorablePeriod } from "../../backup/archive/reach.js";
+import { backupsIn } from "../../backup/backup-folder.js";
 import { ARCHIVE_STEP_MS, lastCutMs } from "../../core/config/archive.js";
-import type { Reach, RestorablePeriod } from "../../server/archive/reach.js";
-import { backupsIn } from "../../server/storage/backup-folder.js";
 import { parseDurationMs } from "../../util/text.js";
 import { usage } from "../exit.js";
 import { type ArchiveOptions, clusterFolderOf, reachIn } from "./archive-folder.js";

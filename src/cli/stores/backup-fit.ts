@@ -1,9 +1,10 @@
 /**
  * Which backups of nodes the commands choose, and what they say about those that were made under different layouts.
  */
+
+import { type Backup, backupAt, filesOf, type NodeBackup } from "../../backup/backup-folder.js";
+import { type MissingRecords, newestPart, type Part, readPart } from "../../backup/backup-parts.js";
 import { nodesOf } from "../../core/cluster-log/next-command.js";
-import { type Backup, backupAt, filesOf, type NodeBackup } from "../../server/storage/backup-folder.js";
-import { type MissingRecords, newestPart, type Part, readPart } from "../../server/storage/backup-parts.js";
 import { usage } from "../exit.js";
 import { counted, grouped, say } from "../output/terminal.js";
 

@@ -7,13 +7,13 @@ import { randomUUID } from "node:crypto";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { HoldReport } from "../../api/reports/backup-reports.js";
+import { withBackup } from "../../backup/backup-entries.js";
+import type { Backup, HoldRecord } from "../../backup/backup-folder.js";
+import type { Part } from "../../backup/backup-parts.js";
+import type { Snapshots } from "../../backup/backup-threads.js";
 import { DRAIN_MS_MAX } from "../../core/agreement/transactions/backup-hold.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import { hasNote } from "../../core/replica/store-notes.js";
-import { withBackup } from "../../server/storage/backup-entries.js";
-import type { Backup, HoldRecord } from "../../server/storage/backup-folder.js";
-import type { Part } from "../../server/storage/backup-parts.js";
-import type { Snapshots } from "../../server/storage/backup-threads.js";
 import {
   Cluster,
   type ClusterRequest,

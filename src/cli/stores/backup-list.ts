@@ -3,8 +3,8 @@
  * periods that can be restored.
  */
 
-import { incompleteBackupsIn, type RestorablePeriod } from "../../server/archive/reach.js";
-import { type Backup, backupsIn } from "../../server/storage/backup-folder.js";
+import { incompleteBackupsIn, type RestorablePeriod } from "../../backup/archive/reach.js";
+import { type Backup, backupsIn } from "../../backup/backup-folder.js";
 import { EXIT, type ExitCode, usage } from "../exit.js";
 import { print, printJson, say, sayFailure } from "../output/terminal.js";
 import { clusterFolderOf, reachIn } from "./archive-folder.js";

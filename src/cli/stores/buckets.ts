@@ -3,11 +3,11 @@
  * `murmur backup` does, and sends the nodes no requests.
  */
 import { join } from "node:path";
+import { withBackup } from "../../backup/backup-entries.js";
+import { bucketSizesIn } from "../../backup/bucket-sizes.js";
 import { readStateRecord } from "../../core/cluster-log/records.js";
 import { addSize, type BucketSize } from "../../core/replica/diagnostics/size-sampler.js";
 import { isDropped, publicNameOf } from "../../core/ring/generations.js";
-import { withBackup } from "../../server/storage/backup-entries.js";
-import { bucketSizesIn } from "../../server/storage/bucket-sizes.js";
 import { EXIT, type ExitCode } from "../exit.js";
 import { grouped, print, printJson, say, sayFailure, table } from "../output/terminal.js";
 import { nodesHere, type StoreOptions } from "./backup.js";

@@ -2,9 +2,9 @@
  * Whether the backups of several nodes have each transaction completely or not at all. They do if they are of one moment:
  * if they had the same hold (backup-hold.ts), or if there was a time at which all of their nodes were stopped.
  */
-import { type Backup, msOfTime, type NodeBackup } from "../../server/storage/backup-folder.js";
-import type { Part } from "../../server/storage/backup-parts.js";
-import type { StoppedPeriod } from "../../server/storage/stopped-period.js";
+import { type Backup, msOfTime, type NodeBackup } from "../../backup/backup-folder.js";
+import type { Part } from "../../backup/backup-parts.js";
+import type { StoppedPeriod } from "../../backup/stopped-period.js";
 import { restoredMembers } from "./backup-fit.js";
 
 /** Why a backup of a stopped cluster has no hold. Manifests store this text. */

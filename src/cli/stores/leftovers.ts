@@ -2,9 +2,9 @@
  * What lies in a cluster's archive that no node will ever delete, and when the operator may.
  */
 import { basename, dirname, join } from "node:path";
-import { layoutAt, type Reach, type RestorablePeriod } from "../../server/archive/reach.js";
-import type { Series } from "../../server/archive/series.js";
-import { msOfTime } from "../../server/storage/backup-folder.js";
+import { layoutAt, type Reach, type RestorablePeriod } from "../../backup/archive/reach.js";
+import type { Series } from "../../backup/archive/series.js";
+import { msOfTime } from "../../backup/backup-folder.js";
 import { type ArchiveOptions, keepMsOf } from "./archive-folder.js";
 import { instantText } from "./as-of.js";
 import { restoredMembers } from "./backup-fit.js";

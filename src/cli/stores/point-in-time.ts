@@ -8,11 +8,9 @@ import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { CUT_SKEW_MS_MAX, lastCutMs } from "../../core/config/archive.js";
-import { kindOfStoredType } from "../../core/replica/buckets/stored-buckets.js";
-import type { ArchiveFile } from "../../server/archive/files.js";
-import { type Folded, type FoldFailure, fold } from "../../server/archive/fold.js";
-import { filesAcrossGaps, gapsIn } from "../../server/archive/gaps.js";
+import type { ArchiveFile } from "../../backup/archive/files.js";
+import { type Folded, type FoldFailure, fold } from "../../backup/archive/fold.js";
+import { filesAcrossGaps, gapsIn } from "../../backup/archive/gaps.js";
 import {
   clusterIdsOf,
   includes,
@@ -21,13 +19,15 @@ import {
   type Replay,
   type RestorablePeriod,
   replaysOfCluster,
-} from "../../server/archive/reach.js";
-import type { Series } from "../../server/archive/series.js";
-import { type Backup, msOfTime } from "../../server/storage/backup-folder.js";
-import { errorCode } from "../../server/storage/errors.js";
-import { bucketInBackup } from "../../server/storage/merged-backup/bucket.js";
-import { Coverage } from "../../server/storage/merged-backup/coverage.js";
-import { OpenPart } from "../../server/storage/merged-backup/part.js";
+} from "../../backup/archive/reach.js";
+import type { Series } from "../../backup/archive/series.js";
+import { type Backup, msOfTime } from "../../backup/backup-folder.js";
+import { bucketInBackup } from "../../backup/merged-backup/bucket.js";
+import { Coverage } from "../../backup/merged-backup/coverage.js";
+import { OpenPart } from "../../backup/merged-backup/part.js";
+import { CUT_SKEW_MS_MAX, lastCutMs } from "../../core/config/archive.js";
+import { kindOfStoredType } from "../../core/replica/buckets/stored-buckets.js";
+import { errorCode } from "../../machine/storage/errors.js";
 import { messageOf } from "../../util/text.js";
 import { failure, onStopSignals, usage } from "../exit.js";
 import { grouped, ProgressLine, say } from "../output/terminal.js";

@@ -5,10 +5,11 @@
  * Its command is the same as that of a host which takes part in the restore of a whole cluster. So the other nodes are
  * asked whether they run.
  */
+
+import { lackingReplicas } from "../../backup/archive/reach.js";
+import { type Backup, isUpTo } from "../../backup/backup-folder.js";
+import { type MissingRecords, missingRecordsOf, newestPart, type Part } from "../../backup/backup-parts.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
-import { lackingReplicas } from "../../server/archive/reach.js";
-import { type Backup, isUpTo } from "../../server/storage/backup-folder.js";
-import { type MissingRecords, missingRecordsOf, newestPart, type Part } from "../../server/storage/backup-parts.js";
 import { Cluster, expectedOf, RESPONSE_TIMEOUT_MS, urlOf } from "../connection/cluster.js";
 import { CommandFailure, EXIT } from "../exit.js";
 import { say } from "../output/terminal.js";

@@ -2,13 +2,13 @@
  * Compares the cluster file of a restore with the cluster of the restored time, and tells all that differs at once.
  */
 import { existsSync } from "node:fs";
+import { withBackup } from "../../backup/backup-entries.js";
+import { type BackedUpFile, type Backup, filesOf, type NodeBackup } from "../../backup/backup-folder.js";
+import { newestPart, readPart } from "../../backup/backup-parts.js";
 import type { BucketConfig, ClusterConfig } from "../../core/config/cluster.js";
 import { fieldsOf } from "../../core/membership/shared-settings.js";
 import type { Layout } from "../../core/ring/layout.js";
 import { storeMismatches } from "../../server/data-directory.js";
-import { withBackup } from "../../server/storage/backup-entries.js";
-import { type BackedUpFile, type Backup, filesOf, type NodeBackup } from "../../server/storage/backup-folder.js";
-import { newestPart, readPart } from "../../server/storage/backup-parts.js";
 import { CommandFailure, EXIT, failure } from "../exit.js";
 import { say } from "../output/terminal.js";
 import { forBackups } from "../run/merged-keys.js";

@@ -7,14 +7,14 @@
  */
 import { existsSync, readdirSync } from "node:fs";
 import { join, resolve } from "node:path";
+import { namesIn, readFile, runsIn } from "../../backup/archive/files.js";
+import { withBackup } from "../../backup/backup-entries.js";
+import { type Backup, filesOf } from "../../backup/backup-folder.js";
+import type { RestoredStore } from "../../backup/restored-store.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import { idOf, storedTokens, type Tokens, tokensRecord } from "../../core/replica/access-tokens/token-table.js";
-import { namesIn, readFile, runsIn } from "../../server/archive/files.js";
 import { clusterOf } from "../../server/data-directory.js";
 import { grantText, parseToken, type TokenRecord } from "../../server/edge/tokens.js";
-import { withBackup } from "../../server/storage/backup-entries.js";
-import { type Backup, filesOf } from "../../server/storage/backup-folder.js";
-import type { RestoredStore } from "../../server/storage/restored-store.js";
 import { readTokens } from "../../server/tokens-file.js";
 import { visible } from "../output/one-line.js";
 import { print, say, shown } from "../output/terminal.js";

@@ -5,12 +5,12 @@
  * of them are complete.
  */
 import { resolve } from "node:path";
-import type { CopyCounts } from "../../server/storage/backup-entries.js";
-import { type Backup, backupAt, backupsIn } from "../../server/storage/backup-folder.js";
-import type { Part } from "../../server/storage/backup-parts.js";
-import { restoreAll } from "../../server/storage/backup-threads.js";
-import { StorageOpenError } from "../../server/storage/errors.js";
-import { RestoredStore } from "../../server/storage/restored-store.js";
+import type { CopyCounts } from "../../backup/backup-entries.js";
+import { type Backup, backupAt, backupsIn } from "../../backup/backup-folder.js";
+import type { Part } from "../../backup/backup-parts.js";
+import { restoreAll } from "../../backup/backup-threads.js";
+import { RestoredStore } from "../../backup/restored-store.js";
+import { StorageOpenError } from "../../machine/storage/errors.js";
 import { configPath } from "../connection/cluster.js";
 import { EXIT, type ExitCode, failure, usage } from "../exit.js";
 import { commandLine, grouped, print, printJson, say, table } from "../output/terminal.js";

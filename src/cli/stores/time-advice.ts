@@ -2,9 +2,7 @@
  * Chooses the time that `--as-of latest` means, and says which times can be named in place of one that is refused.
  */
 import { basename, join } from "node:path";
-import { ARCHIVE_STEP_MS, DEFAULT_KEEP_MS } from "../../core/config/archive.js";
-import type { NodeId } from "../../core/ports.js";
-import type { Fork } from "../../server/archive/histories.js";
+import type { Fork } from "../../backup/archive/histories.js";
 import {
   clusterIdsOf,
   includes,
@@ -12,8 +10,10 @@ import {
   type Reach,
   type Replay,
   type RestorablePeriod,
-} from "../../server/archive/reach.js";
-import { msOfTime } from "../../server/storage/backup-folder.js";
+} from "../../backup/archive/reach.js";
+import { msOfTime } from "../../backup/backup-folder.js";
+import { ARCHIVE_STEP_MS, DEFAULT_KEEP_MS } from "../../core/config/archive.js";
+import type { NodeId } from "../../core/ports.js";
 import { CommandFailure, EXIT, failure } from "../exit.js";
 import { say, span, table } from "../output/terminal.js";
 import { type ArchiveOptions, keepMsOf } from "./archive-folder.js";

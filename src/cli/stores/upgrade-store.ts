@@ -2,8 +2,8 @@
  * `murmur upgrade-store`: copies the stores of stopped nodes into the newest format, one after the other.
  */
 import { join } from "node:path";
-import { DiskBroken, StorageOpenError } from "../../server/storage/errors.js";
-import { type Upgraded, upgradeStore } from "../../server/storage/upgrade.js";
+import { DiskBroken, StorageOpenError } from "../../machine/storage/errors.js";
+import { type Upgraded, upgradeStore } from "../../machine/storage/upgrade.js";
 import { EXIT, type ExitCode } from "../exit.js";
 import { grouped, print, printJson, sayFailure } from "../output/terminal.js";
 import { nodesHere, type StoreOptions } from "./backup.js";

@@ -4,6 +4,7 @@
  */
 import { appendFileSync, existsSync } from "node:fs";
 import type { TokensReport } from "../../api/reports/reports.js";
+import { readSecret } from "../../machine/system/secret-files.js";
 import {
   type Grant,
   hashOfToken,
@@ -14,7 +15,6 @@ import {
   ROLES,
   tokenLine,
 } from "../../server/edge/tokens.js";
-import { readSecret } from "../../server/system/secret-files.js";
 import { parseDurationMs } from "../../util/text.js";
 import { askJson, type ClusterOptions, openCluster } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";

@@ -1,5 +1,5 @@
 /**
- * The settings of the archive (server/archive/), and the times at which all nodes cut it.
+ * The settings of the archive (backup/archive/), and the times at which all nodes cut it.
  */
 
 export interface ArchiveConfig {

@@ -4,6 +4,7 @@
  */
 
 import { Problem } from "../../api/problem.js";
+import { LateFile } from "../../machine/system/late-file.js";
 import { OnceAMinute } from "../../util/once-a-minute.js";
 import { type Access, ANY_TOKEN } from "../edge/access.js";
 import { watchCaller } from "../edge/caller-watch.js";
@@ -14,7 +15,6 @@ import type { HttpRequest } from "../http/server/http-call.js";
 import type { HttpEdge } from "../http/server/http-edge.js";
 import type { HttpExchange } from "../http/server/http-exchange.js";
 import type { Survey } from "../survey/survey.js";
-import { LateFile } from "../system/late-file.js";
 import type { Service } from "./service.js";
 import { BODY_BYTES_MAX, credentialOf, targetOf } from "./wire.js";
 

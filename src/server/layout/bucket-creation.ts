@@ -3,6 +3,7 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { Problem } from "../../api/problem.js";
+import { declarationOf } from "../../cluster-file/bucket-declaration.js";
 import { type Command, kindOfRecords } from "../../core/cluster-log/state.js";
 import { CHANGEABLE, changeableOf, settingText } from "../../core/config/bucket-overrides.js";
 import type { BucketConfig } from "../../core/config/cluster.js";
@@ -11,7 +12,6 @@ import { isMade } from "../../core/node/bucket-definitions.js";
 import { needsDefinition } from "../../core/ring/generations.js";
 import { replicationText } from "../../core/ring/ring.js";
 import { inDays } from "../../util/text.js";
-import { declarationOf } from "../cluster-file/bucket-declaration.js";
 import type { Edge } from "../edge/edge.js";
 import { featuresIn } from "./altering.js";
 import { holderOf, unknownReplicas } from "./bucket-keys.js";

@@ -4,38 +4,11 @@
 
 import type { BucketReport, SettingReport } from "../../api/reports/bucket-reports.js";
 import type { FileSettings } from "../../api/reports/settings-reports.js";
-import type { BucketFeatures } from "../../core/config/bucket-features.js";
-import {
-  CHANGEABLE,
-  type Changeable,
-  changeableOf,
-  overrideTexts,
-  settingText,
-} from "../../core/config/bucket-overrides.js";
-import type { BucketConfig } from "../../core/config/cluster.js";
+import { FIXED_KEYS, featureSettings, KEYS_IN_FILE, keysOfCreation } from "../../cluster-file/bucket-keys.js";
+import { CHANGEABLE, changeableOf, overrideTexts, settingText } from "../../core/config/bucket-overrides.js";
 import { fieldsOf } from "../../core/membership/shared-settings.js";
 import { replicationText } from "../../core/ring/ring.js";
 import type { Edge } from "../edge/edge.js";
-
-type Settings = Record<string, SettingReport>;
-
-export const FIXED_KEYS: readonly string[] = [
-  "type",
-  "cells",
-  "writes",
-  "replication",
-  "coalesce",
-  "clientStamps",
-  "merge",
-];
-
-export const KEYS_IN_FILE: Readonly<Record<Changeable, string>> = {
-  read: "consistency.read",
-  write: "consistency.write",
-  hedge: "hedge.after",
-  hedgeBudget: "hedge.budgetPercent",
-  ttl: "ttl",
-};
 
 /** The name "" stands for the buckets that are not declared. */
 export function bucketReport({ config, reports, node }: Edge, file: FileSettings, bucket: string): BucketReport {
@@ -47,7 +20,7 @@ export function bucketReport({ config, reports, node }: Edge, file: FileSettings
   const ownKeys = created === undefined ? config.writtenKeys?.get(bucket) : keysOfCreation(created, config.defaults);
   const originOf = (key: string) => (ownKeys?.includes(key) ? origin : "default");
   const fields = fieldsOf(served);
-  const settings: Settings = {};
+  const settings: Record<string, SettingReport> = {};
   for (const key of FIXED_KEYS) {
     const value = fields.get(key);
     if (value !== undefined) settings[key] = { value, origin: originOf(key) };
@@ -63,23 +36,4 @@ export function bucketReport({ config, reports, node }: Edge, file: FileSettings
     settings[setting] = { value, origin: "set", insteadOf };
   }
   return { bucket, origin, settings: { ...settings, ...featureSettings(node.features().get(bucket)) } };
-}
-
-/** The settings that a creation has fixed, by their keys in a cluster file. */
-export function keysOfCreation(created: BucketConfig, defaults: BucketConfig): string[] {
-  const inherited: readonly string[] = created.inherits ?? [];
-  const isInherited = (key: string): boolean =>
-    key === "replication"
-      ? replicationText(created.replication) === replicationText(defaults.replication)
-      : [key, ...key.split(".")].some((name) => inherited.includes(name));
-  return [...fieldsOf(created).keys()].filter((key) => !isInherited(key));
-}
-
-export function featureSettings({ feed, indexes }: BucketFeatures = { indexes: [] }): Settings {
-  const settings: Settings = {};
-  if (feed !== undefined) settings.feed = { value: "on", origin: feed.isDeclared ? "file" : "set" };
-  for (const { name, fields, isDeclared } of indexes) {
-    settings[`indexes.${name}`] = { value: fields.join(","), origin: isDeclared ? "file" : "set" };
-  }
-  return settings;
 }

@@ -10,10 +10,10 @@ import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Limits } from "../../core/config/limits.js";
 import type { Content } from "../../core/crdt/lattice.js";
 import type { Log, Meter } from "../../core/ports.js";
+import { hasTag } from "../../machine/system/own-messages.js";
+import { ThreadFile } from "../../machine/system/threads.js";
+import { UserCodeThread } from "../../machine/system/user-code-thread.js";
 import { backoffBoundMs } from "../../util/backoff.js";
-import { hasTag } from "../system/own-messages.js";
-import { ThreadFile } from "../system/threads.js";
-import { UserCodeThread } from "../system/user-code-thread.js";
 import type { MergeReply, MergeRequest } from "./worker.js";
 
 interface MergerHost {

@@ -2,10 +2,8 @@
  * Whether a node's disk takes writes, by the node's own report. `/health/serving` and `murmur ok-to-stop` share the rule.
  */
 import type { ClusterStatus } from "../../api/reports/reports.js";
+import { STALLED_SYNC_MS } from "../../machine/storage/sync-watch.js";
 import { duration } from "../../util/words.js";
-
-/** A sync of this length outlasts a write with the default timeout. */
-export const STALLED_SYNC_MS = 2000;
 
 /**
  * Why a disk takes no writes, as the end of a sentence about it, or undefined if it takes them.

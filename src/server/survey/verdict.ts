@@ -7,8 +7,8 @@ import type { ClusterStatus, RingStatus } from "../../api/reports/reports.js";
 import { FOLDER_MISSING } from "../../core/config/archive.js";
 import { DEFAULT_LIMITS } from "../../core/config/limits.js";
 import { type MissingCopies, missingCopiesText } from "../../core/ring/missing-copies.js";
+import { lostFilesAdvice } from "../../machine/storage/lost-files-advice.js";
 import { bytesText, counted, duration, grouped, list } from "../../util/words.js";
-import { lostFilesAdvice } from "../storage/lost-files-advice.js";
 import { type BadLinks, FLAPPING_REMEDY, flappingText, worstLinked } from "./bad-links.js";
 import { type LevelsView, unmetLevelsText } from "./unmet-levels.js";
 

@@ -8,7 +8,7 @@ import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { fileURLToPath } from "node:url";
-import { isNumber, onOwnMessage } from "../../server/system/own-messages.js";
+import { isNumber, onOwnMessage } from "../../machine/system/own-messages.js";
 import { type LoadRequest, NO_HEDGES, type OnEnded, type Sender } from "./sender.js";
 
 const RELAY = fileURLToPath(new URL("./floor-relay.js", import.meta.url));

@@ -6,7 +6,7 @@
  * due (metronome-thread.ts).
  */
 import { Worker } from "node:worker_threads";
-import { isNumber, nextOwnMessage, onOwnMessage } from "../../server/system/own-messages.js";
+import { isNumber, nextOwnMessage, onOwnMessage } from "../../machine/system/own-messages.js";
 import type { LoadPlan } from "./plan.js";
 
 /** The start data of the thread, with the memory that it shares with the generator. */

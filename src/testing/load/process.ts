@@ -5,7 +5,7 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
-import { hasTag, onOwnMessage } from "../../server/system/own-messages.js";
+import { hasTag, onOwnMessage } from "../../machine/system/own-messages.js";
 import type { LoadPlan } from "./plan.js";
 import type { LoadProgress, LoadReport } from "./report.js";
 

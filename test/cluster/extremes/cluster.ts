@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { mistakeLine, parseClusterFile } from "../../../src/cluster-file/cluster-file.js";
 import type { ClusterConfig } from "../../../src/core/config/cluster.js";
 import { BUILT_TYPES, CELL_TYPES } from "../../../src/core/crdt/registry.js";
-import { mistakeLine, parseClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
 import { hashOfToken, newToken } from "../../../src/server/edge/tokens.js";
 import { type RunningNode, type StartOutcome, startNode } from "../../../src/server/start.js";
 

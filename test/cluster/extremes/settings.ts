@@ -3,11 +3,11 @@
  * covered without a line here.
  */
 import { z } from "zod";
+import { parseClusterFile } from "../../../src/cluster-file/cluster-file.js";
+import { LIMIT_PAIRS } from "../../../src/cluster-file/rules.js";
+import { clusterShape } from "../../../src/cluster-file/schema.js";
 import type { ClusterConfig } from "../../../src/core/config/cluster.js";
 import { LIMITS } from "../../../src/core/config/limits.js";
-import { parseClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
-import { LIMIT_PAIRS } from "../../../src/server/cluster-file/rules.js";
-import { clusterShape } from "../../../src/server/cluster-file/schema.js";
 import { happens, type Random, shuffled } from "../../../src/util/seeded-random.js";
 import { SEED } from "../../seed.js";
 import type { Settings } from "./cluster.js";

@@ -6,11 +6,11 @@ import { appendFileSync, existsSync, mkdtempSync, readFileSync, renameSync, rmSy
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { loadClusterFile } from "../../../src/cluster-file/cluster-file.js";
 import type { ClusterConfig, Durability } from "../../../src/core/config/cluster.js";
 import { DEFAULT_LIMITS, type Limits } from "../../../src/core/config/limits.js";
 import { computeLayout, isRefusal, type Layout, partitionOf } from "../../../src/core/ring/layout.js";
 import { layoutSpecOf } from "../../../src/core/ring/ring.js";
-import { loadClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
 import { UPDATED_TYPES } from "../../../src/sim/script/script.js";
 import { lackingViews, type TestCluster } from "../../../src/testing/test-cluster.js";
 import type { TestNode } from "../../../src/testing/test-node.js";

@@ -5,8 +5,8 @@
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import type { NodeId } from "../../../src/core/ports.js";
-import type { Facts } from "../../../src/server/transport/facts.js";
-import { Handshake, type HandshakeEnd, type Party } from "../../../src/server/transport/handshake.js";
+import type { Facts } from "../../../src/machine/transport/facts.js";
+import { Handshake, type HandshakeEnd, type Party } from "../../../src/machine/transport/handshake.js";
 import { FrameParser, packFrames } from "../../../src/util/frames.js";
 import type { Random } from "../../../src/util/seeded-random.js";
 

@@ -5,8 +5,8 @@
 import { cpSync, renameSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { loadClusterFile } from "../../../src/cluster-file/cluster-file.js";
 import type { ClusterConfig } from "../../../src/core/config/cluster.js";
-import { loadClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
 import type { TestNode } from "../../../src/testing/test-node.js";
 import { limitFileSize } from "../../failing-disks.js";
 import { releaseSyncs, slowSyncs, withSyncFaults } from "../../sync-faults.js";

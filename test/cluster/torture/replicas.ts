@@ -2,8 +2,8 @@
 import { join } from "node:path";
 import { type NodeId, StorageDamage, type StoreEntry } from "../../../src/core/ports.js";
 import { ALL_RECORDS, stateOfRecord } from "../../../src/core/replica/storage-keys.js";
-import { loadSqlite } from "../../../src/server/storage/sqlite-library.js";
-import { Table } from "../../../src/server/storage/table.js";
+import { loadSqlite } from "../../../src/machine/storage/sqlite-library.js";
+import { Table } from "../../../src/machine/storage/table.js";
 import { differingRecord } from "../../../src/sim/invariants.js";
 import type { TorturedCluster } from "./cluster.js";
 

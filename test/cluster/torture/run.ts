@@ -4,7 +4,7 @@
  */
 import { writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { NEW_STORE_FORMAT } from "../../../src/server/storage/format.js";
+import { NEW_STORE_FORMAT } from "../../../src/machine/storage/format.js";
 import { markdownOf, ruleOfThree, textOf } from "./report.js";
 import { cutStore } from "./store-cuts.js";
 import { rotStore } from "./store-rot.js";

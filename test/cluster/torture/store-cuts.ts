@@ -5,11 +5,11 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
-import { NEW_STORE_FORMAT } from "../../../src/server/storage/format.js";
+import { NEW_STORE_FORMAT } from "../../../src/machine/storage/format.js";
 import { Ownership } from "../../../src/sim/checkers/ownership.js";
 import { Checker } from "../../../src/sim/checkers/registers.js";
 import { below, happens, SeededRandom } from "../../../src/util/seeded-random.js";
-import { createStore } from "../../server/storage/storage-real.js";
+import { createStore } from "../../machine/storage/storage-real.js";
 import { BUCKET, TorturedCluster } from "./cluster.js";
 import { plainDoor, type Wish } from "./doors.js";
 import { losePower } from "./power-loss.js";

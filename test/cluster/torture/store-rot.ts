@@ -8,13 +8,13 @@ import { join } from "node:path";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { StorageDamage } from "../../../src/core/ports.js";
 import { encodeRecord, encodeStorageKey, orderedToken, stateOfRecord } from "../../../src/core/replica/storage-keys.js";
-import { StorageOpenError } from "../../../src/server/storage/errors.js";
-import { NEW_STORE_FORMAT } from "../../../src/server/storage/format.js";
-import { openStorage, type SqliteStorage } from "../../../src/server/storage/storage.js";
+import { StorageOpenError } from "../../../src/machine/storage/errors.js";
+import { NEW_STORE_FORMAT } from "../../../src/machine/storage/format.js";
+import { openStorage, type SqliteStorage } from "../../../src/machine/storage/storage.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
 import { SeededRandom } from "../../../src/util/seeded-random.js";
-import { createStore } from "../../server/storage/storage-real.js";
+import { createStore } from "../../machine/storage/storage-real.js";
 import { flipBit } from "./bit-rot.js";
 
 export interface StoreRot {

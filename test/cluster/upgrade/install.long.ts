@@ -180,7 +180,7 @@ test("a store of this release starts no thread after better-sqlite3 was installe
   const program = `
     import { copyFileSync, renameSync } from "node:fs";
     import { DEFAULT_LIMITS as limits } from "./src/core/config/limits.js";
-    import { openStorage } from "./src/server/storage/storage.js";
+    import { openStorage } from "./src/machine/storage/storage.js";
     const store = openStorage({ dir: "store", durability: "os", limits, log: { info() {}, warn: console.log } });
     const binary = process.report.getReport().sharedObjects.find((file) => /dist.node_modules.better-sqlite3/.test(file));
     copyFileSync(binary, "new.node");

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { promisify } from "node:util";
 import { MurmurClient } from "../../../src/client/client.js";
-import type * as clusterFile from "../../../src/server/cluster-file/cluster-file.js";
+import type * as clusterFile from "../../../src/cluster-file/cluster-file.js";
 import type { ClusterOptions } from "../../../src/testing/options.js";
 import { PATIENCE_MS } from "../../patience.js";
 import { createCluster } from "../../unstarted-cluster.js";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MurmurClient, UnavailableError } from "../../../src/client/client.js";
-import type * as clusterFile from "../../../src/server/cluster-file/cluster-file.js";
+import type * as clusterFile from "../../../src/cluster-file/cluster-file.js";
 import type { TestNode } from "../../../src/testing/test-node.js";
 import { createCluster } from "../../unstarted-cluster.js";
 import { fileOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
 import { MurmurClient } from "../../../src/client/client.js";
-import type * as clusterFile from "../../../src/server/cluster-file/cluster-file.js";
+import type * as clusterFile from "../../../src/cluster-file/cluster-file.js";
 import { SeededRandom } from "../../../src/util/seeded-random.js";
 import { murmur, temporaryFolder } from "../../cli/harness.js";
 import { eventually } from "../../eventually.js";

@@ -4,14 +4,14 @@ import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { parseClusterFile } from "../../../src/cluster-file/cluster-file.js";
 import type { ClusterConfig } from "../../../src/core/config/cluster.js";
-import { parseClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
 import { type RunningNode, type StartOutcome, startNode } from "../../../src/server/start.js";
 import { freePorts } from "../../../src/testing/processes.js";
 import { murmur } from "../../cli/harness.js";
 import { eventually } from "../../eventually.js";
+import { createStore, headerOf } from "../../machine/storage/storage-real.js";
 import { DETECTS_FAILURES, withPace } from "../../patience.js";
-import { createStore, headerOf } from "../../server/storage/storage-real.js";
 
 const succeeds = (attempt: () => Promise<unknown>) =>
   eventually(

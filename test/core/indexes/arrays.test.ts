@@ -1,11 +1,11 @@
 /** Indexes on the elements of arrays, in simulated clusters. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { typingSlip } from "../../../src/cluster-file/typing-slips.js";
 import type { BucketConfig } from "../../../src/core/config/cluster.js";
 import { indexFault, parseFields, typedField } from "../../../src/core/config/index-definition.js";
 import { definitionOf } from "../../../src/core/indexes/index-walk.js";
 import { tuplesOf } from "../../../src/core/indexes/tuples.js";
-import { typingSlip } from "../../../src/server/cluster-file/typing-slips.js";
 import { IndexedCluster, NO_REPAIRS } from "../indexed-cluster.js";
 
 test("the fields of one element stay together, and a value without a tuple says why", () => {

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { crc32 } from "node:zlib";
-import { loadClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
+import { loadClusterFile } from "../../../src/cluster-file/cluster-file.js";
 import { Retries } from "../../../src/server/dynamodb/retries.js";
 import { scopeOf } from "../../../src/server/dynamodb/slow-scope.js";
 import type { TableCache } from "../../../src/server/dynamodb/tables/cache.js";

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { BucketConfig } from "../../../src/core/config/cluster.js";
+import { PromMeter } from "../../../src/machine/system/meter.js";
 import { BucketMetrics } from "../../../src/server/edge/bucket-metrics.js";
-import { PromMeter } from "../../../src/server/system/meter.js";
 import { configOf, startEdge } from "../http/harness.js";
 
 /** The series of a metric that are not 0, without the bounds of a histogram. */

@@ -3,11 +3,11 @@
 import assert from "node:assert/strict";
 import { after, before, mock, test } from "node:test";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
+import { PromMeter } from "../../../src/machine/system/meter.js";
 import { Access } from "../../../src/server/edge/access.js";
 import { hashOfToken, newToken, parseTokens, ROLES, type Role, tokenLine } from "../../../src/server/edge/tokens.js";
 import { accessRefusal, permissionFor } from "../../../src/server/http/access-rules.js";
 import { openApi } from "../../../src/server/http/openapi.js";
-import { PromMeter } from "../../../src/server/system/meter.js";
 import { eventually } from "../../eventually.js";
 import type { Description } from "./described.js";
 import { type Answer, FakeStore, NOW_MS, startEdge, type TestEdge } from "./harness.js";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { PromMeter } from "../../../src/machine/system/meter.js";
 import { BucketMetrics } from "../../../src/server/edge/bucket-metrics.js";
-import { PromMeter } from "../../../src/server/system/meter.js";
 import { configOf } from "./harness.js";
 
 test("a bucket that is created after a drop gets series of its own, and their number stays bounded", () => {

@@ -4,8 +4,8 @@ import { once } from "node:events";
 import { Agent, request as httpRequest } from "node:http";
 import { connect } from "node:net";
 import { test } from "node:test";
+import { PromMeter } from "../../../src/machine/system/meter.js";
 import { createHttpServer } from "../../../src/server/http/server/server.js";
-import { PromMeter } from "../../../src/server/system/meter.js";
 import { eventually } from "../../eventually.js";
 import { bodyOf, configOf, FakeStore, startEdge } from "./harness.js";
 

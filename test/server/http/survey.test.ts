@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { ClusterConflicts, ClusterTop, Overview } from "../../../src/api/reports/survey-reports.js";
 import type { PeerResponse } from "../../../src/core/node/node-api.js";
+import { PromMeter } from "../../../src/machine/system/meter.js";
 import type { Edge } from "../../../src/server/edge/edge.js";
 import { History } from "../../../src/server/survey/history.js";
-import { PromMeter } from "../../../src/server/system/meter.js";
 import { EventListener } from "./event-listener.js";
 import { startEdge, type TestEdge } from "./harness.js";
 

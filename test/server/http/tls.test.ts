@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { connect, type TLSSocket } from "node:tls";
 import type { Clock } from "../../../src/core/ports.js";
-import { Certificate } from "../../../src/server/system/certificate.js";
+import { Certificate } from "../../../src/machine/system/certificate.js";
 import { SimMeter } from "../../../src/sim/meter.js";
 import { makeAuthority, makeCertificate } from "../../certificates.js";
 import { eventually } from "../../eventually.js";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { parseClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
+import { parseClusterFile } from "../../../src/cluster-file/cluster-file.js";
 import { eventually } from "../../eventually.js";
 import { nodeFor, type Shown, scanned } from "./harness.js";
 

@@ -6,7 +6,7 @@ import { connect, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
-import { parseClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
+import { parseClusterFile } from "../../../src/cluster-file/cluster-file.js";
 import { type StartOutcome, startNode } from "../../../src/server/start.js";
 import { freePorts } from "../../../src/testing/processes.js";
 import { Deadline } from "../../eventually.js";

@@ -5,6 +5,7 @@
 
 import assert from "node:assert/strict";
 import { Problem } from "../../../src/api/problem.js";
+import { putFirstLayout } from "../../../src/core/cluster-log/first-layout.js";
 import type { Holding } from "../../../src/core/cluster-log/next-command.js";
 import { putStateRecord } from "../../../src/core/cluster-log/records.js";
 import type { ClusterState, Command } from "../../../src/core/cluster-log/state.js";
@@ -27,7 +28,7 @@ import {
 } from "../../../src/core/replica/storage-keys.js";
 import { storedNameOf } from "../../../src/core/ring/generations.js";
 import { Ring } from "../../../src/core/ring/ring.js";
-import { putFirstLayout, startRefusals } from "../../../src/server/data-directory.js";
+import { startRefusals } from "../../../src/server/data-directory.js";
 import { creation } from "../../../src/server/layout/bucket-creation.js";
 import { mayExist } from "../../../src/server/layout/bucket-keys.js";
 import type { ClusterView } from "../../../src/server/layout/cluster-view.js";

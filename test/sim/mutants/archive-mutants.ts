@@ -1,7 +1,7 @@
 /** Mistakes in the archive, and in the restore to a point in time. */
 import type { DirectedMutant } from "./mutant.js";
 
-const TESTS = "server/archive/archive.test";
+const TESTS = "backup/archive/archive.test";
 
 export const ARCHIVE_MUTANTS: readonly DirectedMutant[] = [
   {
@@ -9,7 +9,7 @@ export const ARCHIVE_MUTANTS: readonly DirectedMutant[] = [
     defect: "a write that the disk has refused is restored",
     edits: [
       {
-        file: "server/storage/storage.js",
+        file: "machine/storage/storage.js",
         find: "const done = error === undefined",
         replace: "this.onDurable?.(this.groups[0].entries.writes); const done = error === undefined",
       },
@@ -21,7 +21,7 @@ export const ARCHIVE_MUTANTS: readonly DirectedMutant[] = [
     defect: "a removed record comes back",
     edits: [
       {
-        file: "server/archive/recorder.js",
+        file: "backup/archive/recorder.js",
         find: "BACKED_UP_SPACES.includes(write.key[0])",
         replace: "write.value && BACKED_UP_SPACES.includes(write.key[0])",
       },
@@ -31,13 +31,13 @@ export const ARCHIVE_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "archive-ignores-break",
     defect: "a run goes on although another process has changed the store",
-    edits: [{ file: "server/archive/stop-note.js", find: "store === fingerprintOf(dataDir)", replace: "true" }],
+    edits: [{ file: "backup/archive/stop-note.js", find: "store === fingerprintOf(dataDir)", replace: "true" }],
     killedBy: [TESTS, "outlasts a stop"],
   },
   {
     name: "archive-skips-missing-file",
     defect: "the changes of a deleted file are missing in silence",
-    edits: [{ file: "server/archive/files.js", find: "number === mark.number + index", replace: "true" }],
+    edits: [{ file: "backup/archive/files.js", find: "number === mark.number + index", replace: "true" }],
     killedBy: [TESTS, "deleted file"],
   },
   {
@@ -55,7 +55,7 @@ export const ARCHIVE_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "archive-prunes-by-age",
     defect: "files go that lead from the last backup to a time within keep",
-    edits: [{ file: "server/archive/folder.js", find: "file.number < firstNeeded", replace: "true" }],
+    edits: [{ file: "backup/archive/folder.js", find: "file.number < firstNeeded", replace: "true" }],
     killedBy: [TESTS, "within keep"],
   },
   {

@@ -1,10 +1,10 @@
 /** Mistakes in the export of a bucket from a backup. */
 import type { DirectedMutant } from "./mutant.js";
 
-const PART = "server/storage/merged-backup/part.js";
-const ROWS = "server/storage/merged-backup/merged-records.js";
-const COVERAGE = "server/storage/merged-backup/coverage.js";
-const DOUBTS = "server/storage/merged-backup/doubts.js";
+const PART = "backup/merged-backup/part.js";
+const ROWS = "backup/merged-backup/merged-records.js";
+const COVERAGE = "backup/merged-backup/coverage.js";
+const DOUBTS = "backup/merged-backup/doubts.js";
 const TESTS = "cli/export-backup.test";
 
 export const BACKUP_EXPORT_MUTANTS: readonly DirectedMutant[] = [

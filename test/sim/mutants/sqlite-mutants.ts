@@ -5,7 +5,7 @@ export const SQLITE_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "popular-value-goes-stale",
     defect: "a store goes on saying that a row has no mark after the mark was written",
-    edits: [{ file: "server/storage/known-values.js", find: "this.popular?.update(group);", replace: "" }],
-    killedBy: ["server/storage/known-values.test", "a popular key follows each write"],
+    edits: [{ file: "machine/storage/known-values.js", find: "this.popular?.update(group);", replace: "" }],
+    killedBy: ["machine/storage/known-values.test", "a popular key follows each write"],
   },
 ];

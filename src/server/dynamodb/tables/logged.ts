@@ -3,10 +3,10 @@
  */
 
 import { Problem } from "../../../api/problem.js";
+import { newBucket } from "../../../cluster-file/new-bucket.js";
 import type { FeatureChange } from "../../../core/cluster-log/alter.js";
 import type { ClusterState, Command } from "../../../core/cluster-log/state.js";
 import type { TableMark } from "../../../core/config/cluster.js";
-import { newBucket } from "../../cluster-file/new-bucket.js";
 import type { Edge } from "../../edge/edge.js";
 import { type ClusterView, settingsOf } from "../../layout/cluster-view.js";
 import { clusterLogOf } from "../../layout/deciding.js";

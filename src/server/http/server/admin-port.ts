@@ -8,10 +8,10 @@ import type { Server } from "node:http";
 import { type Server as AcceptingServer, createServer } from "node:net";
 import { NO_SUCH_PATH, Problem } from "../../../api/problem.js";
 import type { NodeConfig } from "../../../core/config/cluster.js";
+import { Listener } from "../../../machine/system/listener.js";
 import { listenError } from "../../../util/network.js";
 import { isDynamoRequest, targetOf } from "../../dynamodb/wire.js";
 import { isAdministration } from "../../edge/tokens.js";
-import { Listener } from "../../system/listener.js";
 import { permissionFor } from "../access-rules.js";
 import type { HttpRequest } from "./http-call.js";
 

@@ -4,10 +4,10 @@
  */
 
 import { entryNameOf } from "../../../core/crdt/encoding.js";
+import { hasTag } from "../../../machine/system/own-messages.js";
+import { ThreadFile } from "../../../machine/system/threads.js";
+import { UserCodeThread } from "../../../machine/system/user-code-thread.js";
 import type { Edge } from "../../edge/edge.js";
-import { hasTag } from "../../system/own-messages.js";
-import { ThreadFile } from "../../system/threads.js";
-import { UserCodeThread } from "../../system/user-code-thread.js";
 import { JobRefusal, UNSUPPORTED } from "../reply.js";
 import type { ScriptRequest, ScriptResult, ThreadMessage } from "./messages.js";
 

@@ -1,7 +1,7 @@
 /** The last release, with which one node of some episodes begins, and the faults that it is known to have. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import type * as clusterFile from "../../../../src/server/cluster-file/cluster-file.js";
+import type * as clusterFile from "../../../../src/cluster-file/cluster-file.js";
 import { fileOf, moduleOf, packageOf, RELEASES, type Release } from "../../upgrade/releases.js";
 import type { EarlierRelease } from "../member.js";
 

@@ -1,0 +1,49 @@
+/**
+ * The size of each bucket in a store: its records, with tombstones, and the bytes of their keys and values.
+ *
+ * The whole store is read for it, even while a node uses the store. A running count would make every write slower.
+ */
+
+import type { BucketSize } from "../core/replica/diagnostics/size-sampler.js";
+import { ALL_RECORDS, bucketIn } from "../core/replica/storage-keys.js";
+import { cacheFile } from "../machine/storage/cache-file.js";
+import { hasLargeTable, tableFormatOf } from "../machine/storage/format.js";
+import { type Connection, connectReader } from "../machine/storage/open.js";
+import { JOINED } from "../machine/storage/table.js";
+
+/** Returns the sizes in the order of the buckets' names. Throws if the file cannot be read. */
+export function bucketSizesIn(store: string): BucketSize[] {
+  cacheFile(store);
+  const reader = connectReader(store);
+  try {
+    if (!hasLargeTable(tableFormatOf(reader))) return sizesOf(reader, "rows");
+    try {
+      return sizesOf(
+        reader,
+        "(SELECT key, value FROM rows WHERE typeof(value) = 'blob' UNION ALL SELECT key, value FROM large)",
+      );
+    } catch {
+      // A damaged page stays in `large` after its records were repaired. The slower way through the keys does not meet
+      // it.
+      return sizesOf(reader, JOINED);
+    }
+  } finally {
+    reader.close();
+  }
+}
+
+function sizesOf(reader: Connection, source: string): BucketSize[] {
+  // The sums are made here: for GROUP BY, SQLite would sort a copy of all values in a temporary file.
+  const rows = reader.prepare<[Uint8Array, Uint8Array], [Uint8Array, number]>(
+    `SELECT key, length(value) FROM ${source} WHERE key >= ? AND key < ?`,
+  );
+  const sizes = new Map<string, { bucket: string; rows: number; bytes: number }>();
+  for (const [key, valueBytes] of rows.raw().iterate(ALL_RECORDS.from, ALL_RECORDS.to)) {
+    const bucket = bucketIn(key);
+    const size = sizes.get(bucket) ?? { bucket, rows: 0, bytes: 0 };
+    size.rows++;
+    size.bytes += key.length + valueBytes;
+    sizes.set(bucket, size);
+  }
+  return [...sizes.values()].sort((a, b) => (a.bucket < b.bucket ? -1 : 1));
+}

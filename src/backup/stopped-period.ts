@@ -1,0 +1,33 @@
+/**
+ * Finds out whether a node was stopped during its backup, and since when.
+ */
+import { existsSync, statSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { type Connection, connect } from "../machine/storage/open.js";
+
+/** A period of the wall clock in which a store did not change, and at whose end no node ran on it. */
+export interface StoppedPeriod {
+  readonly fromMs: number;
+  readonly toMs: number;
+}
+
+/** Returns null if a node runs on the store, or has changed it since `sinceMs`, or if that cannot be told. */
+export function stoppedPeriodOf(store: string, sinceMs: number): StoppedPeriod | null {
+  const lockFile = join(dirname(store), "lock.db");
+  let lock: Connection | undefined;
+  try {
+    // The read fails while a node has the lock. A node that starts just now waits for the end of the read.
+    if (existsSync(lockFile)) lock = connect(lockFile);
+    lock?.pragma("schema_version");
+    const toMs = Date.now();
+
+    // A backup of a stopped node leaves an empty write-ahead log.
+    const wal = statSync(`${store}-wal`, { throwIfNoEntry: false });
+    const fromMs = Math.floor(Math.max(statSync(store).mtimeMs, wal?.size ? wal.mtimeMs : 0));
+    return fromMs <= sinceMs ? { fromMs, toMs } : null;
+  } catch {
+    return null;
+  } finally {
+    lock?.close();
+  }
+}
