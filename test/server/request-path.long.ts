@@ -1,4 +1,4 @@
-/** architecture.md names the functions that run for a get and a put. A cluster in this process shows it. */
+/** architecture.md names the functions that run for a get, a put and a transaction. A cluster in this process shows it. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { Session } from "node:inspector/promises";
@@ -35,14 +35,21 @@ async function calledBy(session: Session, call: () => Promise<unknown>): Promise
   );
 }
 
-test("a put and a get of the client take the ways that the docs describe", async () => {
+test("a put, a get and a transaction of the client take the ways that the docs describe", async () => {
   const folder = mkdtempSync(join(tmpdir(), "murmur-"));
   const ports = await freePorts(6);
   const nodes = [0, 1, 2].map(
     (at) => `  - { id: n${at}, host: 127.0.0.1, http: ${ports[at]}, peer: ${ports[at + 3]} }`,
   );
   const file = join(folder, "cluster.yaml");
-  const lines = ["cluster: path", "partitions: 8", `data: ${folder}`, "nodes:", ...nodes];
+  const lines = [
+    "cluster: path",
+    "partitions: 8",
+    `data: ${folder}`,
+    "buckets: { accounts: { writes: agreed } }",
+    "nodes:",
+    ...nodes,
+  ];
   writeFileSync(file, withPace(lines.join("\n"), PATIENT));
   const config = loadClusterFile(file);
   assert.ok(!Array.isArray(config) && "nodes" in config);
@@ -63,6 +70,12 @@ test("a put and a get of the client take the ways that the docs describe", async
   const calls = {
     put: () => users.put("ada", "Ada", { consistency: "ALL" }),
     get: () => users.get("ada", { consistency: "QUORUM" }),
+    transaction: () =>
+      client.transaction(async (tx) => {
+        await tx.getMany("accounts", ["ada", "bob"]);
+        tx.put("accounts", "ada", 90);
+        tx.put("accounts", "bob", 110);
+      }),
   };
   try {
     await eventually(() => calls.put().then(Boolean, () => false));
