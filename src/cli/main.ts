@@ -5,10 +5,12 @@
  */
 import { isUtf8 } from "node:buffer";
 import { existsSync, readFileSync } from "node:fs";
+import { enablePrivateCompileCache } from "../machine/system/compile-cache.js";
 import "../machine/system/process-guards.js";
 
 // These settings must be made before other modules are loaded, so the others are imported by a call.
 if (process.argv[2] === "node") await import("../machine/system/v8-flags.js");
+enablePrivateCompileCache();
 const [{ run }, { EXIT }, { sayFailure }] = await Promise.all([
   import("./program.js"),
   import("./exit.js"),

@@ -45,6 +45,10 @@ function setup(bundler: PluginBuild, changed: ReadonlyMap<string, string>): void
   // The preload sets the flags of a node in its place.
   if (bundler.initialOptions.entryPoints === PROGRAMS)
     bundler.onLoad({ filter: /system.v8-flags\.js$/ }, () => ({ contents: "" }));
+  // A bundle has a code cache of its own.
+  bundler.onLoad({ filter: /system.compile-cache\.js$/ }, () => ({
+    contents: "export function enablePrivateCompileCache() {}",
+  }));
   bundler.onLoad({ filter: /dist.(src|test).*\.js$/ }, ({ path }) => ({ contents: asScript(path, changed.get(path)) }));
 }
 

@@ -3,6 +3,7 @@
  * end of the `murmur up` that started it.
  */
 
+import { flushCompileCache } from "node:module";
 import { join, resolve } from "node:path";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Log } from "../../core/ports.js";
@@ -60,6 +61,8 @@ async function runNode(id: string, options: NodeOptions): Promise<ExitCode> {
   });
   const log = openLog(id, formatOf(options));
   const config = await checkedConfig(id, options);
+  // Node.js writes the cache when the process exits, which a node that is killed never does.
+  flushCompileCache();
   const dataDir = join(options.data ?? config.data, id);
   const newCluster = options.newCluster === true;
   const start = { config, id, dataDir, newCluster, log, ownsProcess: true, file: sourceOf(configPath(options.config)) };
