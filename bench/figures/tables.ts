@@ -122,14 +122,15 @@ function footprintTable(size: Saved): string {
   return tableOf(["", OURS, CASSANDRA, "ahead"], cells);
 }
 
+/** It leaves out the ratio. That is the median of the rounds' ratios, and would seem wrong beside the two rates. */
 export function headlineCalls(calls: Saved): string {
   const rows = ratesOf(calls, CASSANDRA).flatMap(({ load, ours, theirs, ratio }) => {
     const leader = leaderOf(ratio, CASSANDRA);
     const isShown = ratio.median < 1 || HEADLINE_CALLS.some((name) => LOADS[name] === load);
-    return isShown ? [[load, ours, theirs, ratio.median, leader]] : [];
+    return isShown ? [[load, ours, theirs, leader]] : [];
   });
   if (rows.length === 0) throw new Unfit("calls: no row counts");
-  return tableOf(["per second", `${OURS} ${calls.measured.version}`, CASSANDRA, "ratio", "ahead"], rows);
+  return tableOf(["per second", `${OURS} ${calls.measured.version}`, CASSANDRA, "ahead"], rows);
 }
 
 /** Two digits are as many as repeated runs agree on. */

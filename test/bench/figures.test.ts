@@ -75,12 +75,12 @@ test("the README tells wins, ties and losses, and no figure that does not count"
   const theirs = rows.map(({ row }) => ({ row, store: "Cassandra", "calls/s": 100 }));
   const leftOut = [{ row: "increment", store: "Cassandra", reason: REASONS.cold }];
   assert.deepEqual(headlineCalls({ ...result, rows, leftOut, more: [{ ...result, rows: theirs }] }).split("\n"), [
-    "| per second | MurmurDB 0.8.0 | Cassandra | ratio | ahead |",
-    "| --- | --: | --: | --: | --- |",
-    "| a get | 120 | 100 | 1.60 | MurmurDB |",
-    "| a put | 120 | 100 | 1.12 | within the noise |",
-    "| a batch of ten puts | 120 | 100 | 0.70 | Cassandra |",
-    "| appending a cell to a row | 120 | 100 | 0.96 | within the noise |",
+    "| per second | MurmurDB 0.8.0 | Cassandra | ahead |",
+    "| --- | --: | --: | --- |",
+    "| a get | 120 | 100 | MurmurDB |",
+    "| a put | 120 | 100 | within the noise |",
+    "| a batch of ten puts | 120 | 100 | Cassandra |",
+    "| appending a cell to a row | 120 | 100 | within the noise |",
     "",
   ]);
 
