@@ -207,19 +207,22 @@ async function runLong(): Promise<number> {
       process.stderr.write(`${code === 0 ? "ok" : "FAILED"} ${name} (${Math.round(seconds)} s)\n`);
     }
   };
-  const runStage = async (title: string, queue: string[], atOnce: number) => {
-    if (queue.length === 0) return;
-    const names = [...queue];
+  /** Returns whether all files were begun. After a failure or an interruption, some may be left. */
+  const runStage = async (title: string, names: readonly string[], atOnce: number): Promise<boolean> => {
+    if (names.length === 0) return true;
+    const queue = [...names];
     const endPhase = beginPhase(`long tests: ${title}`);
     await Promise.all(Array.from({ length: atOnce }, () => runInTurn(queue)));
-    if (ending.signal.aborted) return;
-    endPhase(queue.length === 0 && !names.some((name) => failed.includes(name)) ? "passed" : "failed");
+    const hasBegunAll = queue.length === 0;
+    const hasPassed = hasBegunAll && !names.some((name) => failed.includes(name));
+    if (!ending.signal.aborted) endPhase(hasPassed ? "passed" : "failed");
+    return hasBegunAll;
   };
   const simulations = sources.filter((name) => name === IN_IDLE_TIME);
   const inIdleTime = runStage("the simulation in idle time", simulations, 1);
   for (const { title, names, atOnce } of stagesOf(sources.filter((name) => name !== IN_IDLE_TIME))) {
-    await runStage(title, names, atOnce);
-    if (names.length > 0) break;
+    const hasBegunAll = await runStage(title, names, atOnce);
+    if (!hasBegunAll) break;
   }
   if (keepsGoing || failed.length === 0) await inIdleTime;
   reportTimes("slowest", times);

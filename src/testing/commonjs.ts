@@ -1,5 +1,6 @@
 /**
- * `require("murmurdb/testing")` for test runners that cannot require ES modules, such as jest before Node.js 24.9.
+ * `require("murmurdb/testing")` for test runners that cannot require ES modules. Jest is one of them, even on Node.js 26,
+ * unless it runs with `--experimental-vm-modules`.
  *
  * `npm run build:cjs` compiles this file and the client to CommonJS, in dist/cjs. The processes of a cluster always run
  * the ES modules.

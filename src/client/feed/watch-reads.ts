@@ -64,8 +64,9 @@ export class WatchReads {
   }
 
   /**
-   * Reads these cells up to the first that fails or does not fit, which may be none. A single cell is read, or its error
-   * is thrown. A batch tells when a value expires, which the response to a GET does not.
+   * Reads these cells in one batch, and returns the states of those before the first failure. The list is empty if the
+   * first cell fails, or if the node finds the batch too large. The caller then asks for fewer cells, until it asks for
+   * only one, whose failure is thrown. Even one cell is read by a batch, because a GET does not tell when it expires.
    */
   private async readFirst(sorts: readonly Sort[], merge: WatchOptions["merge"]): Promise<State[]> {
     const { shared, bucket, key, options } = this;

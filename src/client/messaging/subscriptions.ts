@@ -42,19 +42,29 @@ function queryOf(name: string, isPattern: boolean): string {
   return `${isPattern ? "pattern" : "channel"}=${encodeURIComponent(name)}`;
 }
 
+/**
+ * Brings the node's stream into line with what the listeners want. A channel or pattern is named by its query.
+ *
+ * Invariant: a query that is in only one of `wanted` and `effective` is in `due` or in `changing`, so a change will come
+ * for it. The exception is a query that the node has refused, which `tryLater` makes due again. No query is both
+ * effective and changing, and without a stream none is either.
+ */
 export class Subscriptions {
-  /** The listeners of each channel and pattern, by the query that names it. */
+  /** The listeners of each query. No set is empty. */
   private readonly wanted = new Map<string, Set<Listening>>();
   private stream: Stream | undefined;
-  /** What the stream has, what is to be compared with `wanted`, and what is being changed. */
+  /** The queries that the node has confirmed for this stream. */
   private readonly effective = new Set<string>();
+  /** The queries that may have to be added to the stream, or removed from it. */
   private readonly due = new Set<string>();
+  /** The queries of the changes under way. Each is in only one change, because two could overtake each other. */
   private readonly changing = new Set<string>();
   private changesUnderWay = 0;
-  /** What was refused together with others. Each is asked for alone, to find out which of them the refusal is for. */
+  /** The queries that were refused together. Each is then sent alone, to find out which of them the refusal is for. */
   private readonly suspected = new Set<string>();
   /** The nodes that have failed since a subscription last became effective. */
   private tried: Endpoint[] = [];
+  /** The back-offs and the refusals since all wanted queries were last effective. */
   private failures = 0;
   private refusals = 0;
   private lastError: MurmurError | undefined;
