@@ -97,7 +97,6 @@ const TOO_COMPLEX: readonly string[] = [
   "src/core/crdt/packed/packed-merge.ts: walkBoth",
   "src/server/layout/bucket-creation.ts: creation",
   "src/sim/checkers/index-entries.ts: wrongEntryAt",
-  "src/sim/checkers/registers.ts: onValue",
   "src/web/dashboard/key-value.ts: KeyValue",
   "test/cluster/torture/torturer.ts: disturb",
   "test/core/coordinator/ids.test.ts: test",

@@ -3,10 +3,8 @@
  * and by as much as it was. All times are true times, in milliseconds since 1970.
  */
 
-import { CLOCKS_DIFFER_MS } from "../core/crdt/stamp.js";
 import type { NodeId } from "../core/ports.js";
 import type { RunTime } from "./checkers/registers.js";
-import { REFRESH_MS } from "./client-clocks.js";
 import type { SimCluster } from "./sim-cluster.js";
 
 /** A time in which a clock was ahead by the same amount, give or take `PRECISION_MS`. */
@@ -95,12 +93,6 @@ export class ClockHistory implements RunTime {
     const spans = this.all;
     const restartMs = this.restartsMs.findLast((each) => each <= atMs) ?? 0;
     return Math.max(atMs, highestMs(spans, atMs), highestMs(spans, restartMs) + leadMs) + PRECISION_MS;
-  }
-
-  /** An attempt that a node stamps may win while the clocks differ by more than a twentieth of the put's timeout. */
-  mayHideDelay(begunMs: number, timeoutMs?: number): boolean {
-    const gapMs = timeoutMs === undefined ? CLOCKS_DIFFER_MS : timeoutMs / 20;
-    return this.offMs(begunMs - REFRESH_MS) > Math.min(CLOCKS_DIFFER_MS, gapMs) + PRECISION_MS;
   }
 
   /** Whether a node's clock has been stepped far from the true time, while all other clocks have always been right. */

@@ -17,6 +17,7 @@ import { CONVERTED_BUCKET } from "./cells.js";
 import type { Check } from "./checkers/checks.js";
 import type { ClientHost } from "./client-host.js";
 import { mayDropHints } from "./invariants.js";
+import { Writer } from "./stamped-call.js";
 import { failureText } from "./trace.js";
 
 const KEYS = Array.from({ length: 12 }, (_, index) => `k${index}`);
@@ -52,8 +53,10 @@ export class ConversionClients {
   private readonly refused = new Set<string>();
   private writes = 0;
   private readonly startedMs: number;
+  private readonly writer: Writer;
 
   constructor(private readonly host: ClientHost) {
+    this.writer = new Writer(host);
     this.startedMs = host.cluster.clock.wallMs();
   }
 
@@ -136,7 +139,7 @@ export class ConversionClients {
       this.check("conversionCrossing", !hasCrossed, `a plain write of ${target.name} was made after the switch`);
       onWritten?.();
     };
-    cluster.member(node).write({ ...target.request, op, context: EMPTY_CONTEXT, ...options }, done, background);
+    this.writer.write(node, { ...target.request, op, context: EMPTY_CONTEXT, ...options }, done, background);
   }
 
   private isAgreedNow({ node, name }: Target): boolean {

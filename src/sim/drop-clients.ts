@@ -20,6 +20,7 @@ import type { Check } from "./checkers/checks.js";
 import type { ClientHost } from "./client-host.js";
 import { SIM_ENTRIES_MAX } from "./invariants.js";
 import type { Shape } from "./script/script.js";
+import { Writer } from "./stamped-call.js";
 import { failureText } from "./trace.js";
 
 const [CREATED, DECLARED, PAIRS] = DROP_BUCKETS;
@@ -43,12 +44,15 @@ interface Target {
 export class DropClients {
   private readonly acknowledged: (Target & { readonly timeUs: number })[] = [];
   private readonly refused = new Set<string>();
+  private readonly writer: Writer;
   private transactions = 0;
 
   constructor(
     private readonly host: ClientHost,
     private readonly shape: Shape,
-  ) {}
+  ) {
+    this.writer = new Writer(host);
+  }
 
   /** Begins a request or an order. */
   act(node: NodeId): void {
@@ -159,9 +163,7 @@ export class DropClients {
     const request = { ...target.request, op: putOf(target.name), context: EMPTY_CONTEXT };
     // A write that waits may be overtaken by the drop.
     const background = node === this.reader ? new BackgroundRequest(this) : undefined;
-    this.host.cluster
-      .member(node)
-      .write(request, (outcome) => outcome.ok && this.onWritten(target, outcome), background);
+    this.writer.write(node, request, (outcome) => outcome.ok && this.onWritten(target, outcome), background);
   }
 
   private transact(node: NodeId, target: Target): void {

@@ -24,6 +24,7 @@ import {
 } from "./checkers/index-queries.js";
 import { type ClientHost, keepBeginning } from "./client-host.js";
 import type { IndexedBucket } from "./script/script.js";
+import { Writer } from "./stamped-call.js";
 import { failureText } from "./trace.js";
 
 const BUCKET = "indexed";
@@ -59,6 +60,7 @@ export class IndexClients {
   readonly keys: IndexedKey[] = [];
   /** The node at which each key is being written. */
   private readonly writing = new Map<IndexedKey, NodeId>();
+  private readonly writer: Writer;
   private topology: Topology;
   private begun = 0;
 
@@ -66,6 +68,7 @@ export class IndexClients {
     private readonly host: ClientHost,
     private readonly bucket: IndexedBucket,
   ) {
+    this.writer = new Writer(host);
     this.topology = withDeclaredFeatures(firstTopology(host.cluster.layout), host.cluster.config);
     for (let count = 0; count < KEYS; count++) this.addKey();
   }
@@ -174,7 +177,7 @@ export class IndexClients {
     key.writes.push(key.attempted);
     key.isBusy = true;
     this.writing.set(key, node);
-    cluster.member(node).write({ ...address, op, context, level: "QUORUM", timeoutMs: TIMEOUT_MS }, (outcome) => {
+    this.writer.write(node, { ...address, op, context, level: "QUORUM", timeoutMs: TIMEOUT_MS }, (outcome) => {
       this.host.say(`${name}: ${key.name} ${isDelete ? "deleted" : text}: ${outcome.ok ? "ok" : outcome.failure.kind}`);
       if (!outcome.ok && outcome.failure.mayHaveApplied) return this.giveUp(key);
       this.writing.delete(key);

@@ -26,6 +26,7 @@ import {
   whyStale,
 } from "./checkers/sessions.js";
 import type { ClientHost } from "./client-host.js";
+import { Writer } from "./stamped-call.js";
 import { failureText } from "./trace.js";
 
 export const SESSION_BUCKETS: Readonly<Record<string, Partial<BucketConfig>>> = {
@@ -86,9 +87,11 @@ export class SessionClients {
   private readonly sessions: readonly Session[];
   /** The items that some session has tried to remove. */
   private readonly removed = new Set<string>();
+  private readonly writer: Writer;
   private calls = 0;
 
   constructor(private readonly host: ClientHost) {
+    this.writer = new Writer(host);
     this.keys = [...new Set([0, 1, 2, 3].map(() => pick(host.random, KEYS)))];
     this.sessions = KEYS_KEPT.map((keysMax, index) => {
       const seenKeys = this.seenKeysOf("", keysMax);
@@ -171,7 +174,7 @@ export class SessionClients {
     for (const item of gone) this.removed.add(item);
     const { bucket, sort, level, timeoutMs, seen } = request;
     const asked = { bucket, key: request.key, sort, level, timeoutMs, seen, ...change };
-    this.host.cluster.member(node).write(asked, (outcome) => {
+    this.writer.write(node, asked, (outcome) => {
       if (!outcome.ok) return;
       const isCounter = key.type === "counter";
       const written = isCounter ? { ...NO_KNOWLEDGE, rank: before.rank + 1n } : { rank: 0n, items: [call.name], gone };

@@ -8,7 +8,6 @@
 
 import { EMPTY_CONTEXT, highestTimeUs } from "../core/crdt/causal-context.js";
 import { RECORDS_BEFORE_FEED } from "../core/feed/journals.js";
-import { PREVIOUS_VERSION } from "../core/membership/cluster-version.js";
 import type { NodeId } from "../core/ports.js";
 import { utf8 } from "../util/bytes.js";
 import { AgreedClients } from "./agreed-clients.js";
@@ -138,8 +137,6 @@ class Simulation {
       onState: (node, state) => this.logChecker.onState(node, state, this.cluster.member(node).clusterLog?.leader),
       onFatal: (node, message) => this.onFatal(node, message),
     });
-    for (const node of this.cluster.ids.slice(0, shape.nodesOfPreviousRelease ?? 0))
-      this.cluster.network.versions.set(node, PREVIOUS_VERSION);
     this.faults = new Faults(
       this.cluster,
       script.seed,

@@ -92,25 +92,3 @@ test("a value that has expired by one clock does not come back in a later read b
   checker.onRead(checker.begin(KEY, "late", "QUORUM"), { contents, context }, true, "n1");
   assert.match(checker.violations.join(), /^late: read what had expired: written/);
 });
-
-test("a delete may be answered with the stamp of a put only if that value may have expired", () => {
-  const violationsOf = (deletedMs: number) => {
-    let nowMs = 0;
-    const checker = new Checker(new Ownership(3), undefined, {
-      nowMs: () => nowMs,
-      offMs: () => 0,
-      latestStampMs: (atMs) => atMs,
-      mayHideDelay: () => false,
-    });
-    const context = contextUpTo({ timeUs: 2, actor: 1n });
-    const put = checker.begin(KEY, "put", "QUORUM");
-    checker.onAttempt(KEY, "written", 100);
-    nowMs = deletedMs;
-    checker.onWritten(checker.begin(KEY, "delete", "QUORUM"), undefined, context, EMPTY_CONTEXT);
-    nowMs = 200;
-    checker.onWritten(put, "written", context, EMPTY_CONTEXT);
-    return checker.violations;
-  };
-  assert.deepEqual(violationsOf(150), []);
-  assert.match(violationsOf(50).join(), /one stamp has two values/);
-});

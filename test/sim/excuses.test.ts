@@ -153,22 +153,14 @@ test("a delete with an unknown outcome does not excuse the loss of a much later 
   assert.ok(!run.mayMiss(1, "QUORUM"));
 });
 
-test("a put may come back above a later write only while a wrong clock, or a copy of it, can hide its delay", () => {
+test("no wrong clock excuses a put that comes back above the end of its call", () => {
   const run = new Run();
-  const comeBack = (key: number) => {
-    run.put(key, "QUORUM", "old");
-    run.put(key, "QUORUM", "new");
-    const contents = [{ contentType: "", value: utf8("old") }];
-    const context = contextUpTo({ timeUs: run.nowUs, actor: 1n });
-    run.checker.onRead(run.checker.begin(key, "read", "QUORUM"), { contents, context }, true);
-    return run.checker.violations.splice(0).join();
-  };
-  assert.match(comeBack(1), /came back above a later write/);
   run.inject({ kind: "jump", node: 1, byMs: -1000 });
-  assert.equal(comeBack(2), "");
-  run.inject({ kind: "jump", node: 1, byMs: 1000 });
-  run.pass(MINUTE_MS);
-  assert.match(comeBack(3), /came back above a later write/);
+  run.put(1, "QUORUM");
+  const contents = [{ contentType: "", value: utf8("value") }];
+  const context = contextUpTo({ timeUs: run.nowUs + 1_000_000, actor: 1n });
+  run.checker.onRead(run.checker.begin(1, "read", "QUORUM"), { contents, context }, true);
+  assert.match(run.checker.violations.join(), /came back above the end of its call/);
 });
 
 test("a put may be lost to an earlier clear only at the node whose clock was set back", () => {
@@ -185,7 +177,7 @@ test("a put may be lost to an earlier clear only at the node whose clock was set
   run.inject({ kind: "jump", node: 1, byMs: -1000 });
   for (const node of ["n2", "n3"]) {
     const stamp = { timeUs: nowUs - 1, actor: BigInt(`0x${cluster.member(node).describe().incarnation}`) };
-    clears.onPut(checker.begin(1, node, "ONE"), node, { begunUs: run.nowUs, repeatedMs: undefined }, stamp);
+    clears.onPut(checker.begin(1, node, "ONE"), node, stamp);
   }
   assert.deepEqual(checker.violations, ["n3: acknowledged below a clear that had ended before it began"]);
 });

@@ -7,12 +7,12 @@
  */
 
 import type { Level } from "../../core/config/limits.js";
-import type { Attempt } from "../../core/coordinator/repeated-write.js";
 import type { WriteOutcome } from "../../core/coordinator/requests.js";
 import { lastStampOf } from "../../core/crdt/causal-context.js";
 import { compareStamps, type Stamp } from "../../core/crdt/stamp.js";
 import type { NodeId } from "../../core/ports.js";
 import { skewMsMax } from "../../core/replica/entry-age.js";
+import { REFRESH_MS } from "../client-clock.js";
 import { type ClockHistory, PRECISION_MS } from "../clock-history.js";
 import type { LossHistory } from "../loss-history.js";
 import type { SimCluster } from "../sim-cluster.js";
@@ -69,17 +69,16 @@ export class ClearChecker {
   }
 
   /** Checks the stamp of a put that a node has acknowledged. */
-  onPut({ key, name, atMs, isRetry }: OperationStart, node: NodeId, { begunUs }: Attempt, stamp: Stamp): void {
+  onPut({ key, name, atMs, isRetry }: OperationStart, node: NodeId, stamp: Stamp): void {
     const { cluster, checker } = this;
     const earlier = this.acknowledged.filter(({ cells, endedMs }) => endedMs < atMs && cells.includes(key));
     if (earlier.length === 0) return;
     const isByNode = BigInt(`0x${cluster.member(node).describe().incarnation}`) === stamp.actor;
-    const clockUs = (atMs - this.clocks.offMs(atMs)) * 1000;
-    // A put that was repeated, or seems late, has the time of its client, which no clear waits for.
+    // A put may be cleared if "its timestamp is from a clock that is behind" (docs/guarantees.md). A clear waits for
+    // the clocks of the nodes, but not for the copies that clients have made of them earlier.
+    const clockUs = (atMs - this.clocks.offMs(isByNode ? atMs : atMs - REFRESH_MS)) * 1000;
     const isExcused = (clear: Cleared) =>
-      isByNode
-        ? clockUs <= clear.stamp.timeUs && this.mayBeBehind(node, clear, stamp)
-        : Math.min(begunUs, clockUs) <= clear.stamp.timeUs;
+      clockUs <= clear.stamp.timeUs && (!isByNode || this.mayBeBehind(node, clear, stamp));
     const binding = earlier.filter((clear) => !isExcused(clear));
     checker.checks.count(isRetry ? "retryAfterClear" : "putAfterClear", binding.length < earlier.length);
     if (binding.some((clear) => compareStamps(stamp, clear.stamp) <= 0))

@@ -5,13 +5,15 @@
  * and in each datacenter. A read of R of N replicas must see every stamp that more than N - R of them stored when the
  * read began (R + W > N: Gifford 1979), whether a write or an earlier read has put it there (monotonic reads). An
  * acknowledged write must also have a higher stamp than these, and than all stamps in its context. A stamp belongs to
- * one write of one key, and a value that is read was written by a client.
+ * one write of one key, and a value that is read was written by a client. The stamp with which a call ends is "at least
+ * as high as any that another attempt of the call has, or can still get" (docs/internals/invariants.md).
  */
 
 import type { Level } from "../../core/config/limits.js";
+import type { WriteRequest } from "../../core/coordinator/requests.js";
 import { type Context, lastStampOf } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";
-import { CLIENT, compareStamps, type Stamp, stampAfter } from "../../core/crdt/stamp.js";
+import { compareStamps, type Stamp, stampAfter } from "../../core/crdt/stamp.js";
 import { Checks } from "./checks.js";
 import type { Ownership, ReplicaCount } from "./ownership.js";
 
@@ -22,22 +24,11 @@ export interface RunTime {
   offMs(sinceMs: number): number;
   /** The highest time that a stamp can have had then. */
   latestStampMs(atMs: number): number;
-  /** Whether a clock, or a client's copy of one, was so wrong that a late attempt of a call may not seem late. */
-  mayHideDelay(begunMs: number, timeoutMs?: number): boolean;
 }
 
 /** A stamp that so many replicas are known to store. */
 interface Held extends ReplicaCount {
   readonly stamp: Stamp;
-}
-
-/** An acknowledged put: the tick and the true time of its response, and when its call began. */
-interface CompletedWrite {
-  readonly stamp: Stamp;
-  readonly tick: number;
-  readonly atMs: number;
-  readonly begunMs: number;
-  readonly timeoutMs: number | undefined;
 }
 
 /** The state of the checker when an operation began. */
@@ -48,14 +39,13 @@ export interface OperationStart {
   readonly parts: readonly ReplicaCount[];
   /** The stamps that earlier operations have left, in all datacenters. */
   readonly held: readonly Held[];
-  /** Whether this is a later try of a write. */
-  readonly isRetry?: true;
+  /** Whether an earlier attempt of this write, which may have been applied, had the same stamp. */
+  readonly isRetry?: boolean;
+  readonly isSecondRound?: boolean;
   /** The number of operations that had begun. */
   readonly tick: number;
   /** The true time when the operation began. */
   readonly atMs: number;
-  /** The timeout of a write whose client may repeat it. */
-  readonly timeoutMs?: number;
 }
 
 /** When a value was first tried, and the earliest and the latest expiry among its tries. */
@@ -79,23 +69,14 @@ export interface Vanishing {
   readonly expiresAtMs: number | undefined;
 }
 
-interface StampedWrite {
-  readonly stamp: Stamp;
-  readonly tick: number;
-}
-
 interface KeyHistory {
   /** For each datacenter, era and number of replicas, the highest stamp that so many are known to store. */
   held: readonly Held[];
   readonly values: Map<string, string>;
-  /** For the stamps that are known only from deletes, the true time at which each was first seen. */
-  readonly deletedMs: Map<string, number>;
-  /** The values whose clients got a response. */
-  readonly completed: Map<string, CompletedWrite>;
-  /** The retried puts that no read has followed since they were overwritten. */
-  readonly retried: Set<CompletedWrite>;
-  /** The acknowledged writes, with the tick at which each began. */
-  readonly written: StampedWrite[];
+  /** For each value whose call has succeeded, the stamp with which it has ended. */
+  readonly completed: Map<string, Stamp>;
+  /** Whether a retried call has ended since the last read. */
+  hasRetried: boolean;
   /** For each value, the number of tries that were not refused. */
   readonly attempted: Map<string, number>;
   /** Deletes and expiring writes that may have happened. */
@@ -109,9 +90,6 @@ interface KeyHistory {
 /** How much later than its attempt a write may be stamped: its deadline, and the error of clocks. */
 const ATTEMPT_MS_MAX = 3000;
 
-/** A retry may replace what was written within this time after its call began (core/coordinator/dated-attempts.ts). */
-const WINDOW_MS = 200;
-
 const GONE = "-";
 
 /** The time of a run whose clocks may be off by any amount. */
@@ -119,7 +97,6 @@ const UNTIMED: RunTime = {
   nowMs: () => 0,
   offMs: () => Number.POSITIVE_INFINITY,
   latestStampMs: () => Number.POSITIVE_INFINITY,
-  mayHideDelay: () => true,
 };
 
 export class Checker {
@@ -128,7 +105,7 @@ export class Checker {
   /** The cells that a clear may have reached. Its one stamp is that of all their tombstones, and outlasts later ones. */
   readonly cleared = new Set<number>();
   private readonly keys = new Map<number, KeyHistory>();
-  /** The key that each stamp belongs to; and the stamps of acknowledged puts. */
+  /** The key that each stamp belongs to; and the stamps of acknowledged writes. */
   private readonly stamped = new Map<string, number>();
   private readonly acknowledged = new Set<string>();
   private tick = 0;
@@ -150,13 +127,12 @@ export class Checker {
   }
 
   /**
-   * The start of a repeated write. Its stamp must be above the stamps that its own replicas had when the client began the
+   * The start of an attempt of a write. Its stamp must be above the stamps that its own replicas had when the client began the
    * call. The first try may have been in another datacenter, which knows of other writes.
    */
-  repeated(opStart: OperationStart, first: OperationStart): OperationStart {
-    return opStart === first
-      ? opStart
-      : { ...opStart, isRetry: true, held: first.held, tick: first.tick, atMs: first.atMs };
+  repeated(opStart: OperationStart, { held, tick, atMs }: OperationStart, sent?: WriteRequest): OperationStart {
+    const isRetry = sent?.attempt?.repeatedMs !== undefined;
+    return { ...opStart, held, tick, atMs, isRetry, isSecondRound: sent?.callStamp?.isSecond === true };
   }
 
   /** A value is about to be written; from now on reads may return it. */
@@ -206,31 +182,19 @@ export class Checker {
   onWritten(opStart: OperationStart, value: string | undefined, context: Context, seen: Context): void {
     const stamp = lastStampOf(context) as Stamp;
     const id = idOf(stamp);
-    // A repeated write that found a newer one has no stamp of its own, only one right below that.
-    if (stamp.actor !== CLIENT) {
-      this.onValue(opStart, stamp, id, value ?? GONE);
-      // A repeated delete returns the stamp of whichever delete or expired value it finds.
-      if (value !== undefined) {
-        if (this.acknowledged.has(id)) this.violate(opStart, "two writes have one stamp", stamp);
-        this.acknowledged.add(id);
-      }
-      if (lastStampOf(seen) !== undefined) this.checks.count("aboveContext");
-      if (!isBelow(lastStampOf(seen), stamp)) this.violate(opStart, "acknowledged below its own context", stamp);
-    }
-    if (isBelow(stamp, this.countedFloorOf(opStart))) this.violate(opStart, "acknowledged below what was there", stamp);
-    const { completed, retried, written } = this.historyOf(opStart.key);
-    if (value !== undefined) {
-      const response = {
-        stamp,
-        tick: this.tick,
-        atMs: this.time.nowMs(),
-        begunMs: opStart.atMs,
-        timeoutMs: opStart.timeoutMs,
-      };
-      completed.set(value, response);
-      if (opStart.isRetry) retried.add(response);
-    }
-    written.push({ stamp, tick: opStart.tick });
+    this.onValue(opStart, stamp, id, value ?? GONE);
+    if (this.acknowledged.has(id)) this.violate(opStart, "two writes have one stamp", stamp);
+    this.acknowledged.add(id);
+    if (lastStampOf(seen) !== undefined) this.checks.count("aboveContext");
+    if (!isBelow(lastStampOf(seen), stamp)) this.violate(opStart, "acknowledged below its own context", stamp);
+
+    const floor = this.countedFloorOf(opStart);
+    if (opStart.isSecondRound && floor !== undefined) this.checks.count("secondRound");
+    if (isBelow(stamp, floor)) this.violate(opStart, "acknowledged below what was there", stamp);
+
+    const history = this.historyOf(opStart.key);
+    if (value !== undefined) history.completed.set(value, stamp);
+    history.hasRetried ||= value !== undefined && opStart.isRetry === true;
     this.onHeld(opStart, stamp);
   }
 
@@ -245,40 +209,6 @@ export class Checker {
     this.onHeld(opStart, stamp);
   }
 
-  /** Checks a new stamp. No attempt may get above both the stamp with which its call has ended and a write that follows. */
-  private onNewStamp(opStart: OperationStart, stamp: Stamp, value: string): void {
-    const { completed, written } = this.historyOf(opStart.key);
-    const response = completed.get(value);
-    if (response === undefined || !isBelow(response.stamp, stamp)) return;
-    if (this.time.mayHideDelay(response.begunMs, response.timeoutMs)) return;
-    if (this.wasRaised(opStart.key, stamp, response)) return;
-    // A delete of an earlier value is below the call too, and removes none of its attempts.
-    const follows = (later: StampedWrite) => later.tick > response.tick && isBelow(response.stamp, later.stamp);
-    if (written.some((later) => follows(later) && isBelow(later.stamp, stamp)))
-      this.violate(opStart, `came back above a later write: ${value}`, stamp);
-  }
-
-  /**
-   * Whether an attempt was stamped right above another value before its call had ended, as docs/guarantees.md allows.
-   * A value whose stamp was ahead of the time may never have been read.
-   */
-  private wasRaised(key: number, { timeUs }: Stamp, response: CompletedWrite): boolean {
-    const isAhead = timeUs > response.atMs * 1000;
-    if (isAhead) return timeUs <= this.time.latestStampMs(response.atMs) * 1000;
-    const isConcurrent = ({ stamp, tick }: StampedWrite) => stamp.timeUs === timeUs - 1 && tick <= response.tick;
-    return timeUs > (response.begunMs + WINDOW_MS) * 1000 && this.historyOf(key).written.some(isConcurrent);
-  }
-
-  /** A late attempt that loses is never seen. So `onNewStamp` counts as made when a read could have shown one. */
-  private countRetried(key: number): void {
-    const { retried, written } = this.historyOf(key);
-    for (const response of retried) {
-      if ((written.at(-1)?.tick ?? 0) <= response.tick) continue;
-      retried.delete(response);
-      this.checks.count("lateWrite", this.time.mayHideDelay(response.begunMs, response.timeoutMs));
-    }
-  }
-
   /**
    * A delete of what its client had read was acknowledged. Its stamp comes directly after that, so that every later
    * write wins.
@@ -289,7 +219,6 @@ export class Checker {
     this.checks.count("taken");
     if (!isExact) this.violate(opStart, "deleted more than it had seen", stamp);
     this.onValue(opStart, stamp, idOf(stamp), GONE);
-    this.historyOf(opStart.key).written.push({ stamp, tick: opStart.tick });
     this.onHeld(opStart, stamp);
   }
 
@@ -306,12 +235,15 @@ export class Checker {
     if (isBelow(stamp, this.countedFloorOf(opStart, isForgotten)) && !isForgotten)
       this.violate(opStart, "read less than was held", stamp);
     if (stamp === undefined) return;
-    this.countRetried(opStart.key);
     const [content] = contents;
     const value = content === undefined ? GONE : Buffer.from(content.value).toString().trimEnd();
     const id = idOf(stamp);
     this.onValue(opStart, stamp, id, value);
-    const { values, expiring } = this.historyOf(opStart.key);
+    const history = this.historyOf(opStart.key);
+    const { values, expiring } = history;
+    // An attempt that loses is never seen, so its check counts as made when a read could have shown it.
+    if (history.hasRetried) this.checks.count("repeatedStamp");
+    history.hasRetried = false;
     if (value === GONE && expiring.has(values.get(id) ?? GONE)) this.checks.count("staysExpired", judge === undefined);
     if (judge !== undefined) this.onJudged(opStart, stamp, value, `${id} ${judge}`);
     if (isRepaired) this.onHeld(opStart, stamp);
@@ -375,15 +307,9 @@ export class Checker {
     }
   }
 
-  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
   private onValue(opStart: OperationStart, stamp: Stamp, id: string, value: string): void {
-    const { values, deletedMs, attempted, expiring } = this.historyOf(opStart.key);
-    // The stamp that a delete has returned may turn out to be that of a value which had expired by then.
+    const { values, completed, attempted, expiring } = this.historyOf(opStart.key);
     const expiry = expiring.get(value);
-    if (expiry !== undefined && deletedMs.has(id) && this.earliestMs(expiry) <= (deletedMs.get(id) as number)) {
-      values.delete(id);
-      deletedMs.delete(id);
-    }
     const known = values.get(id);
     this.checks.count("origin");
     this.countExpiry(expiry ?? expiring.get(known ?? GONE));
@@ -395,11 +321,10 @@ export class Checker {
     }
     if (value !== GONE && (attempted.get(value) ?? 0) < 1)
       this.violate(opStart, `read what nobody wrote: ${value}`, stamp);
+    if (isBelow(completed.get(value) ?? stamp, stamp))
+      this.violate(opStart, `came back above the end of its call: ${value}`, stamp);
     if (known === undefined) {
-      this.onNewStamp(opStart, stamp, value);
-      const isDelete = value === GONE && opStart.name.startsWith("delete");
-      if (value !== GONE || isDelete) values.set(id, value);
-      if (isDelete) deletedMs.set(id, this.time.nowMs());
+      if (value !== GONE || opStart.name.startsWith("delete")) values.set(id, value);
     } else if (known !== value && !(value === GONE && expiring.has(known))) {
       this.violate(opStart, `one stamp has two values: ${known} and ${value}`, stamp);
     } else if (known !== value && this.time.nowMs() < this.earliestMs(expiring.get(known) as Expiry)) {
@@ -441,21 +366,16 @@ export class Checker {
   }
 
   private historyOf(key: number): KeyHistory {
-    const known = this.keys.get(key);
-    if (known !== undefined) return known;
-    const sets = { values: new Map(), attempted: new Map<string, number>(), expiring: new Map<string, Expiry>() };
-    const history = {
+    return this.keys.getOrInsertComputed(key, () => ({
       held: [],
-      deletedMs: new Map<string, number>(),
-      completed: new Map<string, CompletedWrite>(),
-      retried: new Set<CompletedWrite>(),
-      written: [],
-      ...sets,
-      vanishings: new Set<Vanishing>(),
-      expired: new Map<string, number>(),
-    };
-    this.keys.set(key, history);
-    return history;
+      values: new Map(),
+      completed: new Map(),
+      hasRetried: false,
+      attempted: new Map(),
+      vanishings: new Set(),
+      expiring: new Map(),
+      expired: new Map(),
+    }));
   }
 }
 

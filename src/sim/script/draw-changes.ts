@@ -105,7 +105,7 @@ export function withElementReads(random: Random, { steps, shape }: DrawnChanges)
   const hasCollections = steps.some(({ deed }) => "change" in deed && ["set", "map"].includes(deed.change.type));
   if (!hasCollections || happens(random, 0.3)) return { steps, shape };
   const cacheBounds = { collectionBytesMin: pick(random, [0, 0, 20]), bytesMax: pick(random, [1500, 1_000_000]) };
-  return { steps, shape: { ...shape, cacheBounds, nodesOfPreviousRelease: pick(random, [0, 0, 1]) } };
+  return { steps, shape: { ...shape, cacheBounds } };
 }
 
 /** Lets further edits of its key follow some edits at once, through the same node, so that they share writes there. */

@@ -54,8 +54,9 @@ export function withHeavyCaller(random: Random, script: Script): Script {
 
   const steps = [...script.steps];
   for (let left = between(random, BURSTS.least, BURSTS.most); left > 0; left--) {
-    // A burst takes its time and its levels from ordinary requests, which fit the cluster and leave out a night.
-    const { atMs, strandedMs: _, ...drawn } = pick(random, puts);
+    // A burst copies an ordinary put, and the level of an ordinary read. So its levels are possible in this cluster, and
+    // it does not begin during the hours in which a script with a night has no requests.
+    const { atMs, strandedMs: _, hedgeMs: _hedgeMs, ...drawn } = pick(random, puts);
     const put = { ...drawn, deadlineMs: pick(random, TIMEOUTS_MS), ttlMs: undefined };
     const burst = { put, read: { ...put, kind: "read", level: pick(random, reads).level } } as const;
     if (happens(random, SLOW_LINKS.chance)) steps.push(...slowLinks(put.node, atMs));

@@ -91,7 +91,8 @@ export function drawScript(seed: number, size?: Pick<Shape, "nodes" | "partition
   const { swarm, faults } = withRottenKeys(random.fork("rotten keys"), usual, shape, durationMs, hasChanges);
   const inOrder = [...faults, ...requests, ...updates.steps].sort((a, b) => a.atMs - b.atMs);
   const cleared = withClears(random.fork("clears"), withReverseRanges(random.fork("directions"), inOrder));
-  const steps = withBrokenConnections(random.fork("broken connections"), withPutsAfterJumps(cleared));
+  const broken = withBrokenConnections(random.fork("broken connections"), withPutsAfterJumps(cleared));
+  const steps = withPlainAndHedgedWrites(random.fork("callers"), broken);
   const scrubbed = withScrubber(updates.shape, drawScrubber(random.fork("scrub"), swarm));
   const last = random.fork(changesLayout ? "layouts" : "night");
   const hedge = pick(random.fork("hedge"), HEDGES);
@@ -428,9 +429,24 @@ function withBrokenConnections(random: Random, steps: ScriptStep[]): ScriptStep[
   return steps.map((step) => {
     const operation = "operation" in step.deed ? step.deed.operation : undefined;
     if (operation === undefined || operation.kind === "read" || !happens(random, share)) return step;
-    // The request comes at once, before it is late, or around the time of its repetition.
+    // The request comes at once, or at any time up to well after its repetition.
     const strandedMs = operation.deadlineMs * pick(random, [0, 0.2, 0.4]) * fraction(random);
     return { ...step, deed: { operation: { ...operation, strandedMs } } };
+  });
+}
+
+const HEDGES_MS: readonly number[] = [0, 1, 5, 50];
+
+/** In some runs, some writes of registers come over plain HTTP, and some are hedged. */
+function withPlainAndHedgedWrites(random: Random, steps: ScriptStep[]): ScriptStep[] {
+  const plainShare = pick(random, [0, 0.2, 0.2, 0.8]);
+  const hedgedShare = pick(random, [0, 0.1, 0.5]);
+  return steps.map((step) => {
+    const operation = "operation" in step.deed ? step.deed.operation : undefined;
+    if (operation === undefined || operation.kind === "read" || operation.strandedMs !== undefined) return step;
+    if (happens(random, plainShare)) return { ...step, deed: { operation: { ...operation, isPlain: true } } };
+    if (!happens(random, hedgedShare)) return step;
+    return { ...step, deed: { operation: { ...operation, hedgeMs: pick(random, HEDGES_MS) } } };
   });
 }
 

@@ -48,8 +48,6 @@ export interface Shape {
   readonly feeds?: FeedReading;
   /** Set if clients read single elements of sets and maps. */
   readonly cacheBounds?: CacheBounds;
-  /** How many nodes, the first ones, tell the version of the previous release. */
-  readonly nodesOfPreviousRelease?: number;
   readonly datacenters: number;
   /** The minimum delay between two datacenters. */
   readonly distanceMs: number;
@@ -163,6 +161,10 @@ export interface Operation extends Request {
    * repeats the write, and then writes the key once more.
    */
   readonly strandedMs?: number;
+  /** Whether a write is sent once, as over plain HTTP, and stamped on its arrival. Otherwise its client stamps it. */
+  readonly isPlain?: boolean;
+  /** After this silence, the client sends its write to the next node too. */
+  readonly hedgeMs?: number;
   /** Spaces fill the value of a put up to this size. The checkers and the trace leave them out. */
   readonly valueBytes?: number;
 }

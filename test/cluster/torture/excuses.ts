@@ -2,9 +2,7 @@
 
 import type { Losses } from "../../../src/sim/checkers/ownership.js";
 import type { RunTime } from "../../../src/sim/checkers/registers.js";
-import { REFRESH_MS } from "../../../src/sim/client-clocks.js";
 import { CLOCK_SKEW_MS_MAX } from "./cluster.js";
-import { CLOCK_OFFSET_MS_MAX } from "./schedule.js";
 
 /** A killed node stamps ahead by a quarter of this. The rest is for a client that has copied a clock on a busy machine. */
 const STAMPS_AHEAD_MS = CLOCK_SKEW_MS_MAX;
@@ -12,7 +10,6 @@ const STAMPS_AHEAD_MS = CLOCK_SKEW_MS_MAX;
 export class Excuses implements Losses, RunTime {
   era = 0;
   private lastBlindEra = -1;
-  private clocksRightSinceMs = 0;
 
   /** Runs `work`, during which a node may lack keys without knowing it. */
   async whileBlind<Result>(work: () => Promise<Result>): Promise<Result> {
@@ -20,12 +17,6 @@ export class Excuses implements Losses, RunTime {
     const result = await work();
     this.lastBlindEra = this.era++;
     return result;
-  }
-
-  async whileClockIsWrong(work: () => Promise<void>): Promise<void> {
-    this.clocksRightSinceMs = Number.POSITIVE_INFINITY;
-    await work();
-    this.clocksRightSinceMs = Date.now();
   }
 
   /** Only writes to a majority must survive. */
@@ -52,10 +43,5 @@ export class Excuses implements Losses, RunTime {
 
   latestStampMs(atMs: number): number {
     return atMs + STAMPS_AHEAD_MS;
-  }
-
-  /** A wrong clock lives on in the copies of clients, and in its stamps until their time has come. */
-  mayHideDelay(begunMs: number): boolean {
-    return begunMs < this.clocksRightSinceMs + Math.max(REFRESH_MS, CLOCK_OFFSET_MS_MAX);
   }
 }

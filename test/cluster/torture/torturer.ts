@@ -111,7 +111,7 @@ export class Torturer {
       case "bit rot":
         return this.rot(episode);
       case "clock":
-        return this.excuses.whileClockIsWrong(() => this.setClock(episode));
+        return this.setClock(episode);
       case "storm":
         return this.storm(episode);
       default:

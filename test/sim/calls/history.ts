@@ -36,11 +36,10 @@ export interface Write extends Entry {
   /** The call whose context says what this delete removes. For `deleteAllCells` it is this call itself. */
   readonly seen?: Read | Write | "itself" | undefined;
   readonly timeoutMs: number;
-  /** `dated`: the caller says when its call began, and nodes stamp the attempts, as for the client of release 0.11.0. */
-  readonly stamps: "by-client" | "dated" | "plain";
+  /** A plain write is stamped on its arrival. */
+  readonly stamps: "by-client" | "plain";
   readonly isClear: boolean;
   readonly ttlMs: number | undefined;
-  readonly hasId: boolean;
   readonly attempts: number;
   /** When a node has read the last of the attempts, which may be after the end of the call. */
   readonly lastReadMs: () => number;

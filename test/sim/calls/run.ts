@@ -4,8 +4,6 @@
  *     npm run histories -- --from 1 --count 1000    lists the seeds that fail
  *     npm run histories -- --seed 17                shrinks one, and prints its trace
  *     npm run histories -- --mutant NAME            records the first history that fails with this defect
- *
- * callers.ts says how the client of release 0.11.0 makes the calls.
  */
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";

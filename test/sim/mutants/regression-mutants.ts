@@ -122,12 +122,6 @@ export const REGRESSION_MUTANTS: readonly DirectedMutant[] = [
     ],
   },
   {
-    name: "checker-takes-expiry-for-delete",
-    defect: "the checker takes the stamp of an expired value for that of the delete which found it",
-    killedBy: ["sim/checker.test", "only if that value may have expired"],
-    edits: [{ file: "sim/checkers/registers.js", find: "deletedMs.has(id)", replace: "false" }],
-  },
-  {
     name: "removed-voter-rests",
     defect: "a voter whose removal is not committed does not campaign",
     killedBy: [RARE_RUNS, "as it removed a voter"],
