@@ -29,29 +29,13 @@ function build() {
   // The pages come second: they take the types of the API from what is compiled.
   const status = compile('tsconfig.json') || compile('scripts/tsconfig.web.json')
   if (status !== 0) return status
-  completePages()
+  cpSync(join(root, 'src/web'), join(root, 'dist/src/web'), { recursive: true, filter: (file) => !file.endsWith('.ts') })
   chmodSync(command, 0o755)
   // Only other projects need the client in CommonJS.
   if (event !== 'prepare' && event !== 'build:cjs') return 0
   const cjsStatus = compile('scripts/tsconfig.cjs.json')
   if (cjsStatus === 0) writeFileSync(join(root, 'dist/cjs/package.json'), JSON.stringify({ type: 'commonjs' }))
   return cjsStatus
-}
-
-/**
- * Files of util/ that the pages use too, by the paths at which the pages load them. They are copied over the compiled
- * stubs at these paths, because a node serves only web/, and a running node of 0.2.0 only the paths that it had.
- */
-const COPIES_FOR_PAGES = {
-  'web/parts/words.js': 'util/words.js',
-  'web/parts/field-words.js': 'util/field-words.js',
-  'web/parts/trace.js': 'util/trace.js',
-  'web/parts/events.js': 'util/event-parser.js',
-}
-
-function completePages() {
-  cpSync(join(root, 'src/web'), join(root, 'dist/src/web'), { recursive: true, filter: (file) => !file.endsWith('.ts') })
-  for (const [page, util] of Object.entries(COPIES_FOR_PAGES)) cpSync(join(root, 'dist/src', util), join(root, 'dist/src', page))
 }
 
 /** `npm install ../murmurdb` links this folder and installs none of its dependencies. `npm ci` does, and compiles. */

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { posix } from "node:path";
 import { test } from "node:test";
+import { SHARED_WITH_PAGES } from "../src/server/http/web-files.js";
 import { namesBelow } from "./names-below.js";
 
 const MAY_IMPORT: Record<string, readonly string[]> = {
@@ -17,17 +18,10 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   server: ["backup", "cluster-file", "machine", "api", "core", "util"],
   client: ["api/wire", "core/crdt", "core/ring", "util"],
   testing: ["server", "cluster-file", "machine", "client", "api", "core", "util"],
-  // A browser loads only the files of web/. The pages take types from `#built/`, and the files of COPIES_FOR_PAGES.
+  // A browser loads only the files of web/ and SHARED_WITH_PAGES, which may import nothing. Types come from `#built/`.
   web: [],
   cli: ["testing", "web", "sim", "server", "backup", "cluster-file", "machine", "client", "api", "core", "util"],
   "index.ts": ["server", "cluster-file", "core"],
-};
-/** The stubs in web/ that build.mjs replaces with a copy of a file of util/. Such a file may import nothing. */
-const COPIES_FOR_PAGES: Record<string, string> = {
-  "web/parts/words.ts": "util/words",
-  "web/parts/field-words.ts": "util/field-words",
-  "web/parts/trace.ts": "util/trace",
-  "web/parts/events.ts": "util/event-parser",
 };
 /** The client's package contains these files of api/, so they may import nothing themselves. */
 const API_FOR_CLIENT = ["api/problem-codes.js", "api/passed-options.js"];
@@ -77,9 +71,7 @@ function faultsOf(file: string, text: string): string[] {
   const isForClient = top === "client" || file.startsWith("api/wire/");
   if (allowed === undefined || (top === "core" && rowOf(file) < 0)) return [`${file} is in no layer`];
   const mayImport = (target: string, statement: string): boolean => {
-    if (Object.values(COPIES_FOR_PAGES).includes(file.replace(/\.ts$/, ""))) return false;
-    if (API_FOR_CLIENT.includes(file.replace(/ts$/, "js"))) return false;
-    if (target === `../../${COPIES_FOR_PAGES[file]}.js`) return true;
+    if ([...API_FOR_CLIENT, ...SHARED_WITH_PAGES].includes(file.replace(/ts$/, "js"))) return false;
     if (target.startsWith("#built/")) return top === "web" && statement.startsWith("import type ");
     if (!target.startsWith(".")) {
       return PURE.includes(top) ? PURE_PACKAGES.includes(target) : top !== "web" || !target.startsWith("node:");
@@ -88,6 +80,7 @@ function faultsOf(file: string, text: string): string[] {
     // The client's package has no zod, so it takes only the wire protocol and types from the rest of the contract.
     if (isForClient && /^api\/(?!wire\/)/.test(path))
       return statement.startsWith("import type ") || API_FOR_CLIENT.includes(path);
+    if (top === "web" && SHARED_WITH_PAGES.includes(path)) return true;
     if (!path.startsWith(`${top}/`)) return allowed.some((folder) => path.startsWith(`${folder}/`));
     if (top === "server") return mayImportInServer(file, path);
     return top !== "core" || partOf(path) === partOf(file) || rowOf(path) < rowOf(file);
@@ -130,16 +123,10 @@ test("the client has no cycle of imports, not even of types", () => {
   assert.ok(filesInCycles(withCycle).includes("client.ts"), "the search has missed a cycle");
 });
 
-test("the build gives the pages each shared file of util/ in place of its stub", () => {
-  const built = (path: string) => readFileSync(new URL(`../src/${path}.js`, import.meta.url), "utf8");
-  for (const [stub, util] of Object.entries(COPIES_FOR_PAGES))
-    assert.equal(built(stub.replace(/\.ts$/, "")), built(util));
-});
-
 test("the rule finds imports that go up or sideways, unknown folders, and the world in the core", () => {
   const offenders: [file: string, text: string][] = [
     ["util/a.ts", 'import { Raft } from "../core/cluster-log/raft.js";'],
-    ["util/a.ts", 'export { plural } from "../web/parts/words.js";'],
+    ["util/a.ts", 'export { Logo } from "../web/parts/marks.js";'],
     ["core/repair/a.ts", 'import type {\n  Write,\n} from "../coordinator/write.js";'],
     ["sim/a.ts", 'import "../server/start.js";'],
     ["client/a.ts", 'const { Node } = await import("../core/node/node.js");'],
@@ -155,7 +142,7 @@ test("the rule finds imports that go up or sideways, unknown folders, and the wo
     ["server/http/routes/a.ts", 'import { targetOf } from "../../dynamodb/wire.js";'],
     ["core/ring/a.ts", 'import { readFileSync } from "node:fs";'],
     ["web/a.ts", 'import { start } from "#built/server/start.js";'],
-    ["web/parts/a.ts", 'import { list } from "../../util/words.js";'],
+    ["web/parts/a.ts", 'import { utf8 } from "../../util/bytes.js";'],
     ["util/words.ts", 'import { utf8 } from "./bytes.js";'],
     ["core/cluster-log/a.ts", "const now = Date.now();"],
     ["core/node/a.ts", "setTimeout(tick, 10);"],

@@ -2,7 +2,7 @@
  * A result for a colleague: one page of HTML that needs no other file, or its picture alone. The page has the styles,
  * the fonts and the chart of the other web pages (src/web).
  */
-import { WEB_PATH, type WebFile, webFile } from "../../server/http/web-files.js";
+import { type WebFile, webFile } from "../../server/http/web-files.js";
 import { type ComponentChildren, h, html, type VNode } from "../../web/lib/preact.js";
 import { Logo } from "../../web/parts/marks.js";
 import { Tail } from "../../web/parts/tail.js";
@@ -46,7 +46,7 @@ export function resultHtml(result: BenchResult, command: string): string {
 }
 
 function styles(): string {
-  const read = (path: string) => (webFile(WEB_PATH + path) as WebFile).body;
+  const read = (path: string) => (webFile(`/web/${path}`) as WebFile).body;
   const embedded = (_: string, font: string) => `url("data:font/woff2;base64,${read(font).toString("base64")}")`;
   return `${read("parts/style.css")}${read("bench/style.css")}`.replace(
     /url\("\.\.\/(lib\/[\w-]+\.woff2)"\)/g,

@@ -5,14 +5,16 @@
  * pages stay those of the server's own release when another one is installed. They hold no data of the cluster.
  */
 import { hash } from "node:crypto";
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, globSync, readFileSync } from "node:fs";
 import type { IncomingHttpHeaders } from "node:http";
 import { createRequire } from "node:module";
 import { delimiter, dirname, extname, join, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 
-/** The paths of all files begin with this. */
-export const WEB_PATH = "/web/";
+/** The files of util/ that the pages import too. Each has its path below src/, so that those imports find it. */
+export const SHARED_WITH_PAGES: readonly string[] = ["words", "field-words", "trace", "event-parser"].map(
+  (name) => `util/${name}.js`,
+);
 
 /** A page may load files of its own server, and ask that server. No text can become markup or a script. */
 const POLICY = [
@@ -121,7 +123,7 @@ function readFiles(): WebFiles {
   const files = new Map<string, WebFile>();
   const errors: string[] = [];
   const add = (name: string, place: string) => {
-    files.set(WEB_PATH + name.replaceAll(sep, "/"), fileOf(TYPES[extname(name)] as string, readFileSync(place)));
+    files.set(`/${name.replaceAll(sep, "/")}`, fileOf(TYPES[extname(name)] as string, readFileSync(place)));
   };
   const attempt = (read: () => void) => {
     try {
@@ -131,13 +133,13 @@ function readFiles(): WebFiles {
     }
   };
   attempt(() => {
-    const folder = fileURLToPath(new URL("../../web/", import.meta.url));
-    const names = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((name) => extname(name) in TYPES);
-    for (const name of names) add(name, join(folder, name));
+    const src = fileURLToPath(new URL("../../", import.meta.url));
+    const own = globSync("web/**", { cwd: src }).filter((name) => extname(name) in TYPES);
+    for (const name of [...own, ...SHARED_WITH_PAGES]) add(name, join(src, name));
   });
   const { resolve } = createRequire(import.meta.url);
   for (const [name, [module, file]] of Object.entries(LIBRARIES)) {
-    attempt(() => add(name, join(dirname(resolve(module)), file)));
+    attempt(() => add(`web/${name}`, join(dirname(resolve(module)), file)));
   }
   return { files, errors };
 }

@@ -2,11 +2,11 @@
  * The changes of a bucket or of one key, as they come from the bucket's feed.
  */
 import type { ChangePageResponse, ChangeResponse, ValueResponse } from "#built/api/responses.js";
+import { counted, shellWord } from "../../util/words.js";
 import { h, html, useEffect, useState, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { whileSeen } from "../parts/hooks.js";
 import { linkTo, Section } from "../parts/shell.js";
-import { counted, shellWord } from "../parts/words.js";
 import { ask, queryOf, Refusal } from "./api.js";
 import { type Column, table } from "./table.js";
 import { keyText, withCode } from "./texts.js";

@@ -4,12 +4,12 @@
  * Keys are spread by their hash, so the place of a partition says nothing. The worst come first: their share is an area.
  */
 import type { ClusterStatus, RingStatus } from "#built/api/reports/reports.js";
+import { needOf } from "../../util/trace.js";
+import { counted, grouped, replicaCountsText } from "../../util/words.js";
 import { h, html, useMemo, useState, type VNode } from "../lib/preact.js";
 import { Choice } from "../parts/controls.js";
 import { useNarrow } from "../parts/hooks.js";
 import { Section } from "../parts/shell.js";
-import { needOf } from "../parts/trace.js";
-import { counted, grouped, replicaCountsText } from "../parts/words.js";
 import { ask, useLoaded } from "./api.js";
 import { whenLoaded } from "./texts.js";
 

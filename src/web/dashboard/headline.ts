@@ -3,7 +3,7 @@
  * a title that can be read from across a room.
  */
 import type { Overview } from "#built/api/reports/survey-reports.js";
-import { counted, duration, list, ms } from "../parts/words.js";
+import { counted, duration, list, ms } from "../../util/words.js";
 import type { Live } from "./live.js";
 import { latencyLines, medianOf, type NodeView, sumOf } from "./node-views.js";
 

@@ -5,11 +5,11 @@
 import type { IndexesReport, IndexReport } from "#built/api/reports/index-reports.js";
 import type { ClusterStatus } from "#built/api/reports/reports.js";
 import type { FoundResponse, ValueResponse } from "#built/api/responses.js";
+import { parametersOfTyped, type TypedQuery, wordThatIsNoText } from "../../util/field-words.js";
+import { grouped } from "../../util/words.js";
 import { h, html, useEffect, useState, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
-import { parametersOfTyped, type TypedQuery, wordThatIsNoText } from "../parts/field-words.js";
 import { Head, linkTo, Section } from "../parts/shell.js";
-import { grouped } from "../parts/words.js";
 import { ask, filledPage, useReport } from "./api.js";
 import { settingsOf } from "./buckets.js";
 import { moreMayFollow, PAGE_ITEMS, usePages } from "./keys.js";

@@ -5,11 +5,11 @@
  */
 import type { StampReport } from "#built/api/reports/reports.js";
 import type { ValueResponse } from "#built/api/responses.js";
+import { dotText, duration } from "../../util/words.js";
 import { h, html, useEffect, useRef, useState, type VNode } from "../lib/preact.js";
 import { Fork } from "../parts/fork.js";
 import { Section } from "../parts/shell.js";
 import { useUnsavedText } from "../parts/unsaved-text.js";
-import { dotText, duration } from "../parts/words.js";
 import { Refusal } from "./api.js";
 import { makeChange, type Outcome, type Shown, type ValueChange } from "./key-change.js";
 import { ago, Failure } from "./texts.js";

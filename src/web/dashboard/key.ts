@@ -5,12 +5,12 @@
 import type { ReplicasReport } from "#built/api/reports/reports.js";
 import type { Overview } from "#built/api/reports/survey-reports.js";
 import type { EnvelopeResponse } from "#built/api/responses.js";
+import { callsOf, needOf, type TimedCall } from "../../util/trace.js";
+import { counted, dotText, list, shellWord } from "../../util/words.js";
 import { type ComponentChildren, h, html, useRef, useState, type VNode } from "../lib/preact.js";
 import { Choice, Command } from "../parts/controls.js";
 import { linkTo, Section } from "../parts/shell.js";
-import { callsOf, needOf, type TimedCall } from "../parts/trace.js";
 import { TraceTimeline } from "../parts/way.js";
-import { counted, dotText, list, shellWord } from "../parts/words.js";
 import { ask, type Loaded, queryOf, Refusal, refusalInResponse, send, useLoaded } from "./api.js";
 import { settingsOf } from "./buckets.js";
 import { type Outcome, readStored, type Stored } from "./key-change.js";

@@ -3,11 +3,11 @@
  * It changes nothing itself, and names the commands that do.
  */
 import type { ClusterLogReport, LayoutReport, PlanReport } from "#built/api/reports/layout-reports.js";
+import { bytesText, counted, duration, grouped, list } from "../../util/words.js";
 import { type ComponentChildren, h, html, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { State } from "../parts/marks.js";
 import { Head, Section } from "../parts/shell.js";
-import { bytesText, counted, duration, grouped, list } from "../parts/words.js";
 import { useReport } from "./api.js";
 import { LongList } from "./long-list.js";
 import { type Column, table } from "./table.js";

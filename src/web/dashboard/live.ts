@@ -3,8 +3,8 @@
  */
 import type { ClusterStatus } from "#built/api/reports/reports.js";
 import type { Overview, Second } from "#built/api/reports/survey-reports.js";
+import { EventParser } from "../../util/event-parser.js";
 import { useEffect, useState } from "../lib/preact.js";
-import { EventParser } from "../parts/events.js";
 import { whileSeen } from "../parts/hooks.js";
 import { ask, Refusal, refusalInResponse, send } from "./api.js";
 

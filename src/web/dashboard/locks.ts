@@ -2,11 +2,11 @@
  * The screen of locks. A lock is a key of an agreed bucket with `{ holder, ttlMs }`, so they are found by listing.
  */
 import type { Overview } from "#built/api/reports/survey-reports.js";
+import { counted, duration } from "../../util/words.js";
 import { h, html, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { useHistoryState } from "../parts/hooks.js";
 import { Head, Section } from "../parts/shell.js";
-import { counted, duration } from "../parts/words.js";
 import { batch, listKeys, useLoaded } from "./api.js";
 import { bucketNames, settingsOf } from "./buckets.js";
 import { LongList } from "./long-list.js";

@@ -1,8 +1,9 @@
 /**
  * A list that may have a thousand items. It shows the first ones, so that what follows stays in sight, and a filter.
  */
+
+import { grouped } from "../../util/words.js";
 import { type ComponentChildren, html, useState, type VNode } from "../lib/preact.js";
-import { grouped } from "../parts/words.js";
 
 const SHOWN_MAX = 16;
 

@@ -1,10 +1,11 @@
 /**
  * The screen of nodes: where each one is, and what it tells of itself.
  */
+
+import { bytesText, counted, duration, grouped, list } from "../../util/words.js";
 import { h, html, type VNode } from "../lib/preact.js";
 import { State } from "../parts/marks.js";
 import { Head, Section } from "../parts/shell.js";
-import { bytesText, counted, duration, grouped, list } from "../parts/words.js";
 import type { Live } from "./live.js";
 import { LongList } from "./long-list.js";
 import type { NodeView } from "./node-views.js";

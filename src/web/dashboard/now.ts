@@ -2,10 +2,10 @@
  * The first screen: whether all is well, and what the nodes have done in the last minutes.
  */
 import type { ClusterConflicts, ClusterTop } from "#built/api/reports/survey-reports.js";
+import { counted, grouped } from "../../util/words.js";
 import { h, html, useState, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { linkTo, Section } from "../parts/shell.js";
-import { counted, grouped } from "../parts/words.js";
 import { useReport } from "./api.js";
 import { Copies } from "./copies.js";
 import type { Headline } from "./headline.js";

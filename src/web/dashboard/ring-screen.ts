@@ -2,10 +2,10 @@
  * The screen of the ring: where a key lies, and which nodes store its partition. It reads no value.
  */
 import type { ClusterStatus, OwnersStatus, RingStatus } from "#built/api/reports/reports.js";
+import { list, replicaCountsText } from "../../util/words.js";
 import { h, html, useState, type VNode } from "../lib/preact.js";
 import { Ring } from "../parts/ring.js";
 import { linkTo, Section } from "../parts/shell.js";
-import { list, replicaCountsText } from "../parts/words.js";
 import { ask, useLoaded } from "./api.js";
 import { settingsOf } from "./buckets.js";
 import { Lookup } from "./lookup.js";

@@ -3,10 +3,10 @@
  */
 import type { SlowReport, SlowRequest } from "#built/api/reports/slow-reports.js";
 import type { Overview } from "#built/api/reports/survey-reports.js";
+import { counted, grouped, silenceText } from "../../util/words.js";
 import { type ComponentChildren, h, html, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { Head } from "../parts/shell.js";
-import { counted, grouped, silenceText } from "../parts/words.js";
 import { queryOf, useReport } from "./api.js";
 import { BucketLinks, bucketNames } from "./buckets.js";
 import { type Column, table } from "./table.js";

@@ -3,9 +3,9 @@
  */
 import type { ClusterStatus } from "#built/api/reports/reports.js";
 import type { ClusterSizes } from "#built/api/reports/survey-reports.js";
+import { bytesText, counted, list } from "../../util/words.js";
 import { h, html, type VNode } from "../lib/preact.js";
 import { linkTo, Section } from "../parts/shell.js";
-import { bytesText, counted, list } from "../parts/words.js";
 import { useReport } from "./api.js";
 import { MissingNodes, whenLoaded } from "./texts.js";
 

@@ -2,10 +2,10 @@
  * Texts that several screens show: sentences of nodes, names of keys, and what is not known.
  */
 import type { Missing } from "#built/api/reports/survey-reports.js";
+import { duration, list } from "../../util/words.js";
 import { type ComponentChildren, html, type VNode } from "../lib/preact.js";
 import { asTyped } from "../parts/command-name.js";
 import { linkTo } from "../parts/shell.js";
-import { duration, list } from "../parts/words.js";
 import type { Loaded } from "./api.js";
 
 /** A sentence of a node, where commands are in backticks. */

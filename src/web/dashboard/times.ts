@@ -1,11 +1,12 @@
 /**
  * The response time over the last minutes: the median at a typical node, and the 99th percentile at the slowest.
  */
+
+import { ms } from "../../util/words.js";
 import { html, useEffect, useRef, useState, type VNode } from "../lib/preact.js";
 import uPlot from "../lib/uplot.js";
 import { useMedia, useNarrow, useWidth } from "../parts/hooks.js";
 import { timeLabel } from "../parts/tail.js";
-import { ms } from "../parts/words.js";
 
 import { latencyLines, medianOf, type NodeView } from "./node-views.js";
 

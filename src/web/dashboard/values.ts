@@ -2,8 +2,8 @@
  * Users' values on the page. Whatever their content type says, they are shown as text or as bytes, and never run.
  */
 import type { ValueResponse } from "#built/api/responses.js";
+import { bytesText } from "../../util/words.js";
 import { html, useMemo, type VNode } from "../lib/preact.js";
-import { bytesText } from "../parts/words.js";
 
 const SHOWN_MAX = { full: 20_000, short: 160 };
 const HEX_BYTES = { full: 256, short: 16 };

@@ -3,9 +3,9 @@
  */
 import type { ReplicasReport, StampReport } from "#built/api/reports/reports.js";
 import type { ValueResponse } from "#built/api/responses.js";
+import { dotText } from "../../util/words.js";
 import { type ComponentChildren, h, html } from "../lib/preact.js";
 import { Section } from "../parts/shell.js";
-import { dotText } from "../parts/words.js";
 import { isSameDot, joinedClock } from "./joined-clock.js";
 
 interface VectorClockProps {

@@ -1,11 +1,12 @@
 /**
  * The nodes with their waves: a row each. Of many nodes only those that need a look get a row, and all get a tile.
  */
+
+import { counted, grouped, ms } from "../../util/words.js";
 import { h, html, type VNode } from "../lib/preact.js";
 import { useNarrow } from "../parts/hooks.js";
 import { State } from "../parts/marks.js";
 import { mostOf, type Rates, Wave } from "../parts/wave.js";
-import { counted, grouped, ms } from "../parts/words.js";
 
 import type { NodeView } from "./node-views.js";
 

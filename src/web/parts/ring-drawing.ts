@@ -5,6 +5,8 @@
  * The nodes are not points on the ring, as in most drawings of Dynamo. That would suggest that a key belongs to the next
  * nodes clockwise, but here a table assigns the partitions (core/ring/layout.ts).
  */
+
+import { grouped } from "../../util/words.js";
 import { html, useMemo, type VNode } from "../lib/preact.js";
 import {
   arcsOf,
@@ -18,7 +20,6 @@ import {
   tracksOf,
   turnOfToken,
 } from "./ring-geometry.js";
-import { grouped } from "./words.js";
 
 export interface KeyPosition {
   readonly token: string;

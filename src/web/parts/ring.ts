@@ -2,11 +2,12 @@
  * The ring as dashboard, playground and lessons show it: the drawing, and beside it the same in words, with the rows of
  * the layout's table around a key's partition.
  */
+
+import { counted, grouped, list } from "../../util/words.js";
 import { type ComponentChildren, h, html, type VNode } from "../lib/preact.js";
 import { type NodeState, State } from "./marks.js";
 import { type KeyPosition, RingDrawing } from "./ring-drawing.js";
 import { DRAWN_PARTITIONS_MAX, partitionsAround, type ReplicaTable } from "./ring-geometry.js";
-import { counted, grouped, list } from "./words.js";
 
 interface RingProps {
   readonly table: ReplicaTable;

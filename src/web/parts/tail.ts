@@ -4,8 +4,9 @@
  * Both axes are logarithmic. On a linear axis all beyond the 99th percentile would be the last hundredth of the height,
  * and that is the interesting part. `murmur bench` draws the same curves as a file of their own (cli/bench/svg.ts).
  */
+
+import { grouped } from "../../util/words.js";
 import { html, type VNode } from "../lib/preact.js";
-import { grouped } from "./words.js";
 
 /** A point of a curve: this share of the requests took longer than this time. */
 export type CurvePoint = readonly [ms: number, shareAbove: number];

@@ -1,8 +1,9 @@
 /**
  * What a node did in the last minutes: a bar a second, reads upward and writes downward. A node that is away is silent.
  */
+
+import { duration } from "../../util/words.js";
 import { html, type VNode } from "../lib/preact.js";
-import { duration } from "./words.js";
 
 export interface Rates {
   readonly reads: number;

@@ -2,9 +2,10 @@
  * The trace of one request as a timeline. The asked node is the upper line. Each replica hangs from it, from the question
  * to its reply. The replies that were needed are yellow. Only times that the node has measured are drawn.
  */
+
+import type { TimedCall, Trace } from "../../util/trace.js";
+import { ms } from "../../util/words.js";
 import { html, type VNode } from "../lib/preact.js";
-import type { TimedCall, Trace } from "./trace.js";
-import { ms } from "./words.js";
 
 const SWEEP_SECONDS = 1.6;
 const endOf = ({ askedMs, tookMs }: TimedCall) => askedMs + (tookMs ?? Number.POSITIVE_INFINITY);

@@ -12,12 +12,12 @@ import type {
   StepShown,
 } from "#built/cli/lessons/shown.js";
 import type { Scene, Walk } from "#built/cli/playground/api.js";
+import { counted, list } from "../../util/words.js";
 import { type ComponentChildren, h, html, useEffect, useRef, useState, type VNode } from "../lib/preact.js";
 import { asTyped } from "../parts/command-name.js";
 import { useMedia } from "../parts/hooks.js";
 import { Icon } from "../parts/marks.js";
 import { Head, linkTo, remembered } from "../parts/shell.js";
-import { counted, list } from "../parts/words.js";
 import { post, usePolled, useWork } from "./api.js";
 import { Drawn, Failure, Name, Notes, prose } from "./pictures.js";
 import { Sign } from "./signs.js";

@@ -9,15 +9,15 @@ import type {
   TailPicture,
   TracePicture,
 } from "#built/cli/lessons/shown.js";
+import { callsOf } from "../../util/trace.js";
+import { counted, grouped, ms } from "../../util/words.js";
 import { type ComponentChildren, h, html, type VNode } from "../lib/preact.js";
 import { asTyped } from "../parts/command-name.js";
 import { useWidth } from "../parts/hooks.js";
 import { State } from "../parts/marks.js";
 import { Ring } from "../parts/ring.js";
 import { pointsOf, Tail } from "../parts/tail.js";
-import { callsOf } from "../parts/trace.js";
 import { TraceTimeline } from "../parts/way.js";
-import { counted, grouped, ms } from "../parts/words.js";
 
 export const LEVELS = ["ONE", "QUORUM", "ALL"] as const;
 const DOTS = 100;

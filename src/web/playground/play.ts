@@ -4,14 +4,14 @@
 
 import type { FreshPicture, NodeShown, TailPicture } from "#built/cli/lessons/shown.js";
 import type { Action, Outcome, PlayScene } from "#built/cli/playground/api.js";
+import { needOf } from "../../util/trace.js";
+import { counted, list } from "../../util/words.js";
 import { type ComponentChildren, h, html, useState, type VNode } from "../lib/preact.js";
 import { Choice } from "../parts/controls.js";
 import { useNarrow } from "../parts/hooks.js";
 import { Icon, type IconName } from "../parts/marks.js";
 import { Head, Section } from "../parts/shell.js";
-import { needOf } from "../parts/trace.js";
 import { type Beat, mostOf, type Rates, Wave } from "../parts/wave.js";
-import { counted, list } from "../parts/words.js";
 import { GONE, post, usePolled, useWork } from "./api.js";
 import { KeyOnRing } from "./key-on-ring.js";
 import { Failure, Fresh, LEVELS, Name, Notes, prose, Race, RequestTrace } from "./pictures.js";

@@ -10,7 +10,7 @@ import { FramedRequest } from "../server/framed-call.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
 import { send } from "../server/responses.js";
-import { WEB_PATH, type WebFile, webFile, webPage, webResponse } from "../web-files.js";
+import { type WebFile, webFile, webPage, webResponse } from "../web-files.js";
 
 let page: WebFile | undefined;
 
@@ -20,8 +20,8 @@ export function dashboardFile(request: HttpRequest): WebFile | undefined {
   if (url.startsWith("/v1/") || (method !== "GET" && method !== "HEAD")) return undefined;
   if (request instanceof FramedRequest) return undefined;
   const { path } = splitTarget(url);
-  if (path.startsWith(WEB_PATH)) return webFile(path);
-  if (path !== "/" || !prefers(request.headers.accept, "text/html", JSON_TYPE)) return undefined;
+  if (path !== "/") return webFile(path);
+  if (!prefers(request.headers.accept, "text/html", JSON_TYPE)) return undefined;
   page ??= webPage({
     title: "MurmurDB",
     script: "dashboard/main.js",
