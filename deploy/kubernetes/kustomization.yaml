@@ -15,7 +15,7 @@ components: []
 # The image of deploy/docker/Dockerfile, in a registry that your machines can read. Name a version: with `latest`, any
 # restart of a pod could upgrade its node.
 images:
-  - { name: murmurdb, newName: registry.example/murmurdb, newTag: 0.12.0 }
+  - { name: murmurdb, newName: registry.example/murmurdb, newTag: 0.13.0 }
 secretGenerator:
   - name: murmur
     # ca.key is not among them: it stays with you.

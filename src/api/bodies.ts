@@ -125,7 +125,7 @@ export function batchSchema(limits: Limits): Json {
       repeated: {
         ...DURATION_SCHEMA,
         description:
-          "How long after the first attempt, which was not answered, the batch is sent again. It needs Murmur-Began, and each write that is not of a register an idempotencyKey.",
+          "How long after the first attempt, which was not answered, the batch is sent again. It needs Murmur-Began. Writes of registers need actor too, and each other write needs an idempotencyKey.",
       },
       values: VALUES_FIELD,
       details: { type: "boolean", description: "true: reads of maps answer op as well, for copies of the data." },

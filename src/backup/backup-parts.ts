@@ -10,10 +10,9 @@
 import { storedLayout } from "../core/cluster-log/first-layout.js";
 import { readStateRecord, type StateRecord } from "../core/cluster-log/records.js";
 import { type ClusterState, isLater, positionOf } from "../core/cluster-log/state.js";
-import { FORMAT_WITH_NEW_DATA } from "../core/membership/cluster-version.js";
 import { isBarred } from "../core/membership/shared-settings.js";
 import type { NodeId } from "../core/ports.js";
-import { hasNote } from "../core/replica/store-notes.js";
+import { hasNote, newestDataAmong } from "../core/replica/store-notes.js";
 import { type Layout, replicasIn } from "../core/ring/layout.js";
 import { FIRST_TOPOLOGY_VERSION, layoutForReads } from "../core/ring/topology.js";
 import { USUAL_FORMAT } from "../machine/storage/format.js";
@@ -28,8 +27,8 @@ export interface Part {
   /** The layout by which the node served reads, or undefined if it had none. */
   readonly layout: Layout | undefined;
   readonly hasHadTransactions: boolean;
-  /** Whether it has records that the previous release must not use. */
-  readonly hasNewData: boolean;
+  /** The storage format that its records need. */
+  readonly format: number;
 }
 
 /** The partitions that a node would own after a restore, and whose records its part may lack. */
@@ -44,13 +43,14 @@ export function readPart(node: NodeId, time: string, files: readonly string[]): 
   return withBackup(files, (storage) => {
     const record = readStateRecord(storage);
     const layout = record === undefined ? storedLayout(storage) : layoutForReads(record.state.topology);
-    const notes = { hasHadTransactions: hasNote(storage, "transactions"), hasNewData: hasNote(storage, "version-12") };
+    const format = newestDataAmong((note) => hasNote(storage, note))?.format ?? USUAL_FORMAT;
+    const notes = { hasHadTransactions: hasNote(storage, "transactions"), format };
     return { node, time, record, layout: layout === "damaged" ? undefined : layout, ...notes };
   });
 }
 
 export function backupFormatOf(parts: readonly Part[]): number {
-  return parts.some(({ hasNewData }) => hasNewData) ? FORMAT_WITH_NEW_DATA : USUAL_FORMAT;
+  return Math.max(USUAL_FORMAT, ...parts.map(({ format }) => format));
 }
 
 /**

@@ -9,7 +9,6 @@ import type { AskAllDeps } from "./coordinator/ask-all.js";
 import type { CoordinatorDeps } from "./coordinator/deps.js";
 import type { AnyLattice } from "./crdt/registry.js";
 import type { JobRunner } from "./jobs/runner.js";
-import type { ClusterVersion } from "./membership/cluster-version.js";
 import type { Peers } from "./membership/peers.js";
 import type { NodeId, World } from "./ports.js";
 import type { AntiEntropy } from "./repair/anti-entropy.js";
@@ -39,7 +38,6 @@ export interface NodeBasics {
   /** The other members. The list changes with them: see `Peers.setOthers`. */
   readonly others: NodeId[];
   readonly isAlive: (node: NodeId) => boolean;
-  readonly clusterVersion: ClusterVersion;
 }
 
 export interface DynamoCore extends NodeBasics {

@@ -307,10 +307,6 @@ class SimPort implements Transport {
     return !unconnected.has(to) && !unconnected.has(this.node);
   }
 
-  versionOf(to: NodeId): number | undefined {
-    return this.isConnected(to) ? this.network.versionOf(to) : undefined;
-  }
-
   private open(to: NodeId): LaneQueue {
     const queue = new LaneQueue(this.network.laneBytes, 0);
     this.queues.set(to, queue);

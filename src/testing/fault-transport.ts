@@ -85,10 +85,6 @@ export class FaultTransport implements Transport {
     return this.inner.isConnected(to);
   }
 
-  versionOf(to: NodeId): number | undefined {
-    return this.inner.versionOf(to);
-  }
-
   release(): void {
     this.inner.release();
     if (this.delayed.size === 0) return;

@@ -10,8 +10,6 @@ import type { JsonRequest, JsonResponse } from "./json-request.js";
 
 /** The first message to a node's process. */
 export interface StartMessage {
-  /** The version of the package that the test has loaded. Releases before 0.3.0 do not say it. */
-  readonly version?: string;
   readonly config: ClusterConfig;
   /** An access token, if the nodes need one. */
   readonly token?: string | undefined;
@@ -29,7 +27,7 @@ export interface View {
   readonly state: "up" | "down";
   /** How many of the node's partitions are not ready yet; undefined while that is unknown. */
   readonly rebuilding?: number;
-  /** How long the node has left pings without a reply, in milliseconds. Releases before 0.6.0 do not say it. */
+  /** How long the node has left pings without a reply, in milliseconds. */
   readonly unansweredMs?: number;
 }
 

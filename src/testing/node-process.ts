@@ -5,13 +5,10 @@
 import "../machine/system/v8-flags.js";
 import { get } from "node:http";
 import { createRequire } from "node:module";
-import { join } from "node:path";
 import type { RunningNode } from "../server/start.js";
 import { FaultTransport } from "./fault-transport.js";
 import { jsonRequest } from "./json-request.js";
 import type { NodeMessage, Numbered, StartMessage, View } from "./node-messages.js";
-
-type ClusterFileModule = typeof import("../cluster-file/cluster-file.js");
 
 /** The node offers this at each of its starts, and so before the first command. */
 let emptyBucket: (bucket: string) => Promise<string | undefined>;
@@ -21,19 +18,15 @@ function send(message: NodeMessage): void {
   process.send?.(message, undefined, undefined, () => {});
 }
 
-function begin({ version, faults, token, ...start }: StartMessage): void {
+function begin({ faults, token, ...start }: StartMessage): void {
   // Static imports would be loaded before V8 has its flags, and `import()` takes a sixth more CPU time than `require`.
   const require = createRequire(import.meta.url);
-  const { startNode, VERSION }: typeof import("../server/start.js") = require("../server/start.js");
-  const { loadClusterFile, mistakeLine }: ClusterFileModule = require("../cluster-file/cluster-file.js");
+  const { startNode }: typeof import("../server/start.js") = require("../server/start.js");
   const { openLog }: typeof import("../machine/system/log.js") = require("../machine/system/log.js");
-  const { id, dataDir } = start;
-  // If this release was installed while the test ran, the test has the settings in the form of its own release.
-  const config = version === VERSION ? start.config : loadClusterFile(join(dataDir, "../../cluster.yaml"));
-  if (Array.isArray(config)) return send({ kind: "failed", message: config.map(mistakeLine).join("\n") });
+  const { id, config } = start;
   const log = openLog(id, "line");
   let transport: FaultTransport | undefined;
-  const options = { ...start, config, newCluster: false, log, ownsProcess: true };
+  const options = { ...start, newCluster: false, log, ownsProcess: true };
   startNode(
     {
       ...options,

@@ -7,9 +7,7 @@ import { type ChildProcess, fork } from "node:child_process";
 import { randomInt } from "node:crypto";
 import { createSocket, type Socket } from "node:dgram";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import { createServer, type Server } from "node:net";
-import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { finished, type Readable } from "node:stream";
 import { clearTimeout, setTimeout } from "../client/time/real-timers.js";
@@ -64,12 +62,11 @@ export async function untilNone(
 }
 
 /** The folder of the compiled files that run as processes of a test cluster, and the version of this package. */
-export const processFiles = { folder: "", version: "" };
+export const processFiles = { folder: "" };
 
 /** The entry of the package calls this, because ES modules and CommonJS know their folder by different names. */
 export function locateProcessFiles(folder: string): void {
   processFiles.folder = folder;
-  processFiles.version = JSON.parse(readFileSync(join(folder, "../../../package.json"), "utf8")).version;
 }
 
 interface ForkOptions {

@@ -137,7 +137,7 @@ export class TestNode implements ClusterNode {
     this.isPaused = false;
     onPid();
     void forked.ended.then(onPid);
-    const message: StartMessage = { version: processFiles.version, config, token, id, dataDir, faults };
+    const message: StartMessage = { config, token, id, dataDir, faults };
     forked.send({ ...message, ...changes });
     try {
       const complaint = () => `${this.id} does not get ready`;

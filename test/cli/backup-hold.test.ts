@@ -50,7 +50,7 @@ for (const [what, responses, reason] of WITHOUT_HOLD) {
     const machine = await machineWith(context, responses);
     const { code, stdout, stderr } = await machine.attempt("backup", "--json");
     const { ok, format, hold } = JSON.parse(stdout);
-    assert.deepEqual([code, ok, format, hold.id], [1, false, 8, null]);
+    assert.deepEqual([code, ok, format, hold.id], [1, false, 9, null]);
     assert.match(hold.reason, reason);
     assert.match(stderr, /the backup is kept, but a restore may have half a transaction/);
   });

@@ -67,6 +67,10 @@ const REFUSED: readonly (readonly [Call, ofClient: RegExp])[] = [
   [(db) => db.alterBucket("missing", { ttl: "1h" }), /`db\.createBucket\('missing'\)`/],
   [(db) => db.createBucket("users", { type: "counter" }), /entries\(\) can copy .* `db\.dropBucket\('users'\)`/],
   [(db) => db.bucket("jobs").index("none").find(), /`db\.createIndex\(/],
+  [
+    (db) => db.bucket("users").touch("k", { sort: "s" }),
+    /^a register bucket holds whole values, and this call is for counters/,
+  ],
   [(db) => db.bucket("tallies").get("k"), /eachCell\(\) reads/],
   [(db) => db.bucket("tallies").delete("k"), /deleteAllCells\(\) deletes/],
   [(db) => db.bucket("tallies").clearCells("k"), /page by page, with deleteAllCells\(\)$/],

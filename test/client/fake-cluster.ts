@@ -106,7 +106,6 @@ export class FakeCluster {
         buckets,
         defaults,
         clockMs: this.clockMs,
-        clusterVersion: 12,
         ...this.facts,
       });
     } else {

@@ -137,15 +137,6 @@ test("only the superseded writes of a batch have a second round", OVER_HTTP, asy
   );
 });
 
-test("beside a member of release 0.11.0, a put has no timestamp and is sent once", OVER_HTTP, async (context) => {
-  const { client, write } = await heldWrites(context, { clusterVersion: 11 });
-  const lost = assert.rejects(client.bucket("users").put("ada", 1), { code: "connection", mayHaveApplied: true });
-  const { asked, response } = await write(0);
-  assert.deepEqual([asked.query.get("actor"), asked.headers["murmur-began"]], [null, undefined]);
-  response.destroy();
-  await lost;
-});
-
 test("a slow batch succeeds although a second node has refused each of its items", OVER_HTTP, async (context) => {
   const busy = await FakeCluster.start(2);
   busy.clockMs = Date.now();

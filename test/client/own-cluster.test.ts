@@ -99,11 +99,11 @@ test("a node from before the previous release gets no calls, until it is upgrade
   gateway.edit = (facts) => ({ ...facts, version });
   const limits = { ...OVER_HTTP, attemptsMax: 1 };
   const { db, write } = clientOf(context, { nodes: [gateway.url], onlyGivenNodes: true, limits });
-  const message = /runs MurmurDB 0\.9\.0, but this client needs 0\.11\.0 or later: upgrade the nodes before/;
+  const message = /runs MurmurDB 0\.9\.0, but this client needs 0\.12\.0 or later: upgrade the nodes before/;
   await assert.rejects(db.describeBucket("orders"), { code: "unavailable", message });
   await assert.rejects(db.bucket("orders").put("old", 1), { message, mayHaveApplied: false });
   assert.equal(keyRequestsAt(gateway), 0);
-  version = "0.11.0";
+  version = "0.12.0";
   assert.equal(await write(), "ours");
 });
 

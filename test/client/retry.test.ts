@@ -83,16 +83,6 @@ test("each failure of a write has its cause", () => {
     assert.equal(causeOf({ failure, ...facts }), cause, JSON.stringify([failure, facts]));
 });
 
-test("a write goes to another node if its node has gone back to the previous release", () => {
-  const table: [detail: string, Cause][] = [
-    ['unknown parameter "actor": a put takes w, timeout, ttl, stamp, repeated, fence, sort, seen', "node-away"],
-    ['the body: unknown field "actor"; it takes reads, writes', "node-away"],
-    ['writes[0].op: unknown field "actor"; it takes add', "refused"],
-  ];
-  for (const [detail, cause] of table)
-    assert.equal(causeOf({ failure: { ...ofNode(400, "bad-request"), detail }, ...PUT }), cause, detail);
-});
-
 const ACTIONS: Record<Cause, [withAllLeft: Action, withOnlyBudget: Action, withNothingLeft: Action]> = {
   "in-doubt": ["fail", "fail", "fail"],
   refused: ["fail", "fail", "fail"],

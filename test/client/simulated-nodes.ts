@@ -150,7 +150,6 @@ export class Scene {
       buckets,
       defaults: { type: "register", placement: 0 },
       clockMs: this.world.wallMs(),
-      clusterVersion: 12,
     };
   }
 }

@@ -15,7 +15,6 @@ function traced(): { turn: Turn; trace: string[]; clock: SimClock; receive: () =
   const transport: Transport = {
     onReconnected() {},
     isConnected: () => true,
-    versionOf: () => undefined,
     send: (to, bytes) => trace.push(`send ${to} ${bytes[0]}`),
     onReceive: (receiver) => {
       receive = () => receiver("n2", [Uint8Array.of(1), Uint8Array.of(2)]);

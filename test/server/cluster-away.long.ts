@@ -70,6 +70,6 @@ async function missAndReturn(cluster: ProcessCluster): Promise<void> {
   const { code, out } = await cluster.command(["hints", "--wait"]);
   assert.deepEqual([code, out.match(/nothing to deliver/g)?.length], [0, 3]);
   for (const key of keys) {
-    assert.equal(String((await cluster.get("n3", "b", key, "?r=ONE&mend=never")).body), "missed", key);
+    assert.equal(String((await cluster.get("n3", "b", key, "?r=ONE&readRepair=never")).body), "missed", key);
   }
 }

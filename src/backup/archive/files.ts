@@ -14,7 +14,7 @@ import type { ArchiveConfig } from "../../core/config/archive.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { NodeId, Storage, StoreEntry, Write } from "../../core/ports.js";
 import { ownKey, ownRecord, readOwnRecord } from "../../core/replica/storage-keys.js";
-import { noteKeyOf } from "../../core/replica/store-notes.js";
+import { NEW_DATA, newestDataAmong, noteKeyOf } from "../../core/replica/store-notes.js";
 import type { Layout } from "../../core/ring/layout.js";
 import { errorCode } from "../../machine/storage/errors.js";
 import { asBuffer, bytesToMapKey, equalBytes, Reader, utf8, Writer } from "../../util/bytes.js";
@@ -61,9 +61,12 @@ export interface Header extends ArchiveFile {
   readonly follows?: Mark | undefined;
 }
 
-const FORMAT = 1;
-/** The same bytes, in the file with the note of new data. So the previous release restores no later time. */
-const FORMAT_WITH_NOTE = 2;
+/**
+ * All formats of a file have the same bytes. A file with the note of a version's data has a format of that version, so
+ * that earlier releases restore no later time.
+ */
+const FIRST_FORMAT = 1;
+const NEWEST_FORMAT = FIRST_FORMAT + NEW_DATA.length;
 const RUN_NAME = /^\d+-[0-9a-f]{8}$/;
 const FILE_NAME = /^(\d+)-(\d+)\.gz$/;
 const MARK_KEY = ownKey("archive-mark");
@@ -147,7 +150,8 @@ export function encodeFile(header: Header, changes: Uint8Array): Uint8Array {
   const last = new Map<string, StoreEntry>();
   for (const record of recordsIn(new Reader(changes))) last.set(bytesToMapKey(record.key), record);
 
-  const format = last.has(bytesToMapKey(noteKeyOf("version-12"))) ? FORMAT_WITH_NOTE : FORMAT;
+  const newData = newestDataAmong((note) => last.has(bytesToMapKey(noteKeyOf(note))));
+  const format = newData === undefined ? FIRST_FORMAT : FIRST_FORMAT + 1 + NEW_DATA.indexOf(newData);
   const writer = new Writer(changes.length).u8(format).text(JSON.stringify(header));
   for (const { key, value } of last.values()) writer.long(key).long(value);
   return gzipSync(writer.finish(), { level: constants.Z_BEST_SPEED });
@@ -157,7 +161,7 @@ export function encodeFile(header: Header, changes: Uint8Array): Uint8Array {
 export function readFile(nodeFolder: string, file: ArchiveFile): { header: Header; records: Iterable<StoreEntry> } {
   const path = pathOf(nodeFolder, file);
   const reader = new Reader(gunzipSync(readFileSync(path)));
-  if (![FORMAT, FORMAT_WITH_NOTE].includes(reader.u8())) throw new Error("a newer version of MurmurDB has written it");
+  if (reader.u8() > NEWEST_FORMAT) throw new Error("a newer version of MurmurDB has written it");
   const header: Header = JSON.parse(reader.text());
   if (pathOf(nodeFolder, header) !== path) throw new Error("it has the content of another file");
   return { header, records: recordsIn(reader) };

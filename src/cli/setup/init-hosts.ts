@@ -43,7 +43,7 @@ export async function initHosts(options: InitHostsOptions): Promise<ExitCode> {
     throw usage(`nothing was written:\n${sentences.join("\n")}`);
   }
   writeFileSync(FILE, text, { flag: "wx", mode: 0o600 });
-  const issued = await issueFiles(config, config.security.tls as TlsFiles, FILE, undefined, true);
+  const issued = await issueFiles(config, config.security.tls as TlsFiles, FILE, undefined);
   keepOutputPrivate();
   if (options.json) printJson({ file: FILE, cluster: name, ...issuedJson(issued) });
   else tell(name, issued);

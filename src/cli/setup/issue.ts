@@ -62,7 +62,6 @@ export async function issueFiles(
   tls: TlsFiles,
   path: string,
   change: AuthorityChange,
-  isNewCluster = false,
 ): Promise<IssuedFiles> {
   const written: { file: string; isReplaced: boolean }[] = [];
   const write = (file: string, content: string | Buffer, mode: number) => {
@@ -87,10 +86,9 @@ export async function issueFiles(
   const { tokensFile } = config.security;
   const token = tokensFile === undefined || existsSync(tokensFile) ? undefined : newToken();
   if (token !== undefined && tokensFile !== undefined) {
-    // A cluster that exists may have nodes of the previous release, which reject a file with the role `backup`.
-    const backupToken = isNewCluster ? newToken() : undefined;
-    if (backupToken !== undefined) write(join(dirname(path), BACKUP_TOKEN_FILE), `${backupToken}\n`, PRIVATE);
-    write(tokensFile, lineOf("admin", token) + (backupToken ? lineOf("backup", backupToken) : ""), PRIVATE);
+    const backupToken = newToken();
+    write(join(dirname(path), BACKUP_TOKEN_FILE), `${backupToken}\n`, PRIVATE);
+    write(tokensFile, lineOf("admin", token) + lineOf("backup", backupToken), PRIVATE);
   }
   for (const { folder } of places) {
     if (folder === undefined) continue;

@@ -16,6 +16,7 @@ export const WORDINGS: readonly Rewording[] = [
   [/`murmur export` and `murmur import` copy/, "a loop over entries() can copy"],
   [/; murmur range reads/, "; eachCell() reads"],
   [/; murmur delete --cells deletes/, "; deleteAllCells() deletes"],
+  [/ takes PUT \(murmur put\) and DELETE[^;]*; POST changes /, " holds whole values, and this call is for "],
   [/GET and PUT with Murmur-Context; or [^)]*/, "get() the key, and put() one value with the context of that result"],
   [/send the header `Authorization: Bearer TOKEN`/, "give the client the option `token`"],
   [/\b(this|an|no) Idempotency-Key\b/, "$1 idempotencyKey"],

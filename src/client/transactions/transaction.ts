@@ -30,6 +30,7 @@ import { commit, readTogether, type Stored } from "./requests.js";
 import { forgottenAwait, guardedRead, guardedReads, spoiledRead } from "./slips.js";
 import { stayQueued } from "./stay-queued.js";
 import type {
+  NarrowedRead,
   Transaction,
   TransactionDeleteOptions,
   TransactionKey,
@@ -167,7 +168,7 @@ class Run implements Transaction {
     bucket: string | Bucket,
     key: string,
     options: Pick<TransactionKey, "sort"> = {},
-  ): Promise<TransactionRead<Value>> {
+  ): Promise<NarrowedRead<Value>> {
     return guardedRead(this.readOne<Value>(bucket, key, options));
   }
 
@@ -175,12 +176,12 @@ class Run implements Transaction {
     bucket: string | Bucket,
     key: string,
     options: Pick<TransactionKey, "sort">,
-  ): Promise<TransactionRead<Value>> {
+  ): Promise<NarrowedRead<Value>> {
     checkFields("the options of tx.get", options, ["sort"]);
     const [read] = await this.read<Value>([
       checkedKey({ bucket: bucketNameOf(this.shared, bucket, "tx.get"), key, sort: options.sort }, "tx.get"),
     ]);
-    return read as TransactionRead<Value>;
+    return read as NarrowedRead<Value>;
   }
 
   getMany<Value>(bucket: string | Bucket, keys: readonly KeyOrCell[]): Promise<TransactionRead<Value>[]> {

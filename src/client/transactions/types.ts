@@ -140,12 +140,6 @@ export interface Transaction {
     key: string,
     options?: Pick<TransactionKey, "sort">,
   ): Promise<NarrowedRead<Value>>;
-  // Stand-ins that programs have written for this interface compile only beside this signature of earlier releases.
-  get<Value = unknown>(
-    bucket: string,
-    key: string,
-    options?: Pick<TransactionKey, "sort">,
-  ): Promise<TransactionRead<Value>>;
   /** Reads several keys, or cells such as `{ key, sort }`, in one request. The results are in the same order. */
   getMany<Value = unknown, Keys extends KeyList = AtLeast[4]>(
     bucket: BucketOrName<Value>,

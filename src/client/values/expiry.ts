@@ -46,7 +46,7 @@ export interface ChangeExpiry {
   readonly expiresAt: number | undefined;
 }
 
-/** The expiry of a change or a touch. Nodes of the previous release refuse both fields, so none drops them in silence. */
+/** The expiry of a change or a touch. */
 export function expiryOfChange(options: Extending): ChangeExpiry {
   const expiry = expiryIn(options) ?? undefined;
   return expiry instanceof Date

@@ -47,7 +47,7 @@ import type { AgreedCells } from "./agreed-cells.js";
 import type { AgreedDeps, NodeAgreement } from "./agreed-deps.js";
 import { REFUSAL_DETAILS, unmetText } from "./agreed-rules.js";
 import { ForwardedProposal, type ProposalEnd, READING, withConnectedReplicas } from "./forwarded-proposal.js";
-import { knownValueOf, readOf, withKnownValue } from "./known-value.js";
+import { readOf, withKnownValue } from "./known-value.js";
 import { acceptorsOf, latestOf } from "./proposer.js";
 import { idFromVersion } from "./restamp.js";
 import { touchRefusal } from "./touch.js";
@@ -126,7 +126,7 @@ function readAgreed(
   plan: Plan | NoPlan,
   done: (outcome: ReadOutcome) => void,
 ): void {
-  const known = request.isInParts === true ? knownValueOf(deps, place.storageKey) : undefined;
+  const known = request.isInParts === true ? deps.collections.agreedValue(place.storageKey) : undefined;
   if (plan.ok) new AgreedRead(deps, request, place, plan, done, known).begin();
   else done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
 }

@@ -36,10 +36,9 @@ export interface AgreementDeps extends Pick<NodeAgreement, "lastProposers" | "ba
 }
 
 /** This is made before the coordinators, which carry it, and all the rest of agreement after them. */
-export function nodeAgreementOf({ self, ring, isAlive, world, config, clusterVersion }: NodeBasics): NodeAgreement {
+export function nodeAgreementOf({ self, ring, isAlive, world, config }: NodeBasics): NodeAgreement {
   return {
     ...AGREEMENT,
-    clusterVersion,
     lastProposers: new LastProposers({ self, ring, isAlive, clock: world.clock }),
     backupHold: new BackupHold(world.clock, config.archive !== undefined),
     completing: new Set(),

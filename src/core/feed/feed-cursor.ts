@@ -49,7 +49,7 @@ const cursor = struct({
   places: list(place),
   /** The part of a cleared range whose surviving cells are still to be delivered. */
   survivors: optional(struct({ key: keyBytes, range: sortRange })),
-  /** Nodes of release 0.11.0 pass over these last bytes, and return a cursor without them. */
+  /** The cursors of releases up to 0.11.0 lack this. */
   selection: added(selection),
 });
 

@@ -18,7 +18,7 @@ export interface FeedDeps {
 }
 
 export function openFeeds(core: DynamoCore): FeedDeps {
-  const { world, limits, ring, config, self, isAlive, latticeOf, clusterVersion } = core;
+  const { world, limits, ring, config, self, isAlive, latticeOf } = core;
   const { incarnation, local, network, coordinators } = core;
   const { hybridClock, readiness, horizon } = incarnation;
   const { replica, entryAges } = local;
@@ -39,5 +39,5 @@ export function openFeeds(core: DynamoCore): FeedDeps {
   const { many, lists, everyNode } = coordinators;
   core.derived.add(journals);
   journals.follow();
-  return { journals, responses, upkeep, readers: new Feeds({ many, lists, everyNode, ring, clusterVersion }) };
+  return { journals, responses, upkeep, readers: new Feeds({ many, lists, everyNode, ring }) };
 }

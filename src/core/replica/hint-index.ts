@@ -5,7 +5,6 @@
  */
 
 import { bytesToMapKey, Reader, utf8, Writer } from "../../util/bytes.js";
-import { DIGEST_BYTES } from "../../util/hash.js";
 import type { Limits } from "../config/limits.js";
 import { type NodeId, StorageDamage, type StoreEntry, type World } from "../ports.js";
 import type { Entry } from "../rpc/messages.js";
@@ -165,9 +164,6 @@ export function partsOfHintKey(key: Uint8Array): { target: NodeId; storageKey: U
   const reader = new Reader(key.subarray(1));
   return { target: Buffer.from(reader.short()).toString("utf8"), storageKey: reader.rest() };
 }
-
-/** In the record of a hint, its state follows the digest, the format and the creation time. */
-export const HINT_STATE_OFFSET: number = DIGEST_BYTES + 9;
 
 export function encodeHint(key: Uint8Array, { createdAtUs, state }: KeptHint): Uint8Array {
   const writer = new Writer(9 + state.length).u8(FORMAT).u53(createdAtUs).raw(state);

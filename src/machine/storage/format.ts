@@ -3,15 +3,14 @@
  *
  *     1, 2   rows(key, value), pages of 8 KiB
  *     3      rows(key, value) and large(id, key, value), pages of 4 KiB: see table.ts
- *     4-8    the tables of one of these, with records that the releases of lower formats must not use
- *     9      the same, with records that the previous release must not use: see core/membership/cluster-version.ts
+ *     4-9    the tables of one of these, with records that the releases of lower formats must not use
  *
  * A store keeps its tables until `murmur upgrade-store` copies it (upgrade.ts). Backups have the table of format 1: they are
  * written once and in order, so they gain nothing from the second table.
  */
 import type Sqlite from "better-sqlite3";
-import { FORMAT_WITH_NEW_DATA } from "../../core/membership/cluster-version.js";
-import { noteKeyOf } from "../../core/replica/store-notes.js";
+import { PREVIOUS_VERSION } from "../../core/membership/cluster-version.js";
+import { NEW_DATA, newestDataAmong, noteKeyOf } from "../../core/replica/store-notes.js";
 
 /** "MURM": marks the files of MurmurDB. */
 export const APPLICATION_ID = 0x4d55524d;
@@ -19,9 +18,11 @@ export const FIRST_FORMAT = 1;
 /** The format whose tables a new store has. */
 export const NEW_STORE_FORMAT = 3;
 /** The format of every store and backup that this release writes, until it has data that the previous one must not use. */
-export const USUAL_FORMAT = 8;
+export const USUAL_FORMAT: number = Math.max(
+  ...NEW_DATA.filter(({ version }) => version <= PREVIOUS_VERSION).map(({ format }) => format),
+);
 /** The highest format that this release opens. */
-export const NEWEST_FORMAT: number = FORMAT_WITH_NEW_DATA;
+export const NEWEST_FORMAT: number = Math.max(...NEW_DATA.map(({ format }) => format));
 
 const ROWS = "CREATE TABLE rows (key BLOB PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID";
 const LARGE = "CREATE TABLE large (id INTEGER PRIMARY KEY, key BLOB NOT NULL, value BLOB NOT NULL)";
@@ -35,10 +36,11 @@ export function raiseFormat(connection: Sqlite.Database, format: number): void {
   if (format > formatOf(connection)) connection.pragma(`user_version = ${format}`);
 }
 
-/** Gives a file the newest format if the entries that were copied into it need that. */
+/** Gives a file the format that the entries need which were copied into it. */
 export function raiseFormatForEntries(connection: Sqlite.Database): void {
-  const note = connection.prepare("SELECT 1 FROM rows WHERE key = ?").get(noteKeyOf("version-12"));
-  if (note !== undefined) raiseFormat(connection, FORMAT_WITH_NEW_DATA);
+  const entry = connection.prepare("SELECT 1 FROM rows WHERE key = ?");
+  const newData = newestDataAmong((note) => entry.get(noteKeyOf(note)) !== undefined);
+  if (newData !== undefined) raiseFormat(connection, newData.format);
 }
 
 /** The format whose tables a file has. That is the file's own format, but for those from 4 on, which have no tables of their own. */

@@ -4,7 +4,7 @@
  */
 import { createHash } from "node:crypto";
 import { deflateRawSync, inflateRawSync } from "node:zlib";
-import { PREVIOUS_VERSION, VERSION } from "../../core/membership/cluster-version.js";
+import { VERSION } from "../../core/membership/cluster-version.js";
 import {
   bucketConflictOf,
   conflictOf,
@@ -13,7 +13,7 @@ import {
   type SharedSettings,
   settingsText,
 } from "../../core/membership/shared-settings.js";
-import { ABILITIES, NEWEST_ABILITY } from "../../core/previous-release.js";
+import { FIRST_NAMED_VERSION } from "../../core/previous-release.js";
 import { assert } from "../../util/assert.js";
 import { MalformedBytes, type Reader, Writer } from "../../util/bytes.js";
 import type { Difference } from "./refusals.js";
@@ -76,12 +76,12 @@ export const LONG_SETTINGS_BYTES_MAX: number = 32 * 1024 * 1024;
 const KIND_AND_MAC_BYTES = 64;
 const VERSION_NAME = /^version-(\d{1,4})$/;
 
-/** What a node says of its own configuration: it has a certificate, it sends settings with its facts, or it can send them later. */
-export type Property = "tls" | "settings" | "long-settings";
+/** What a node says of its own configuration: it has a certificate, or it can send its settings after its facts. */
+export type Property = "tls" | "long-settings";
 
 /** What the names at the end of a peer's facts say. */
 export interface Names {
-  /** It is 0 for a release before the previous one. */
+  /** The highest version that it names, or 0 for a release that names none. */
   readonly version: number;
   has(property: Property): boolean;
 }
@@ -93,9 +93,7 @@ export function writeSettings(facts: Facts, settings: SharedSettings): Uint8Arra
 /** Whether the settings cannot go with the facts, in a message of `bytesMax`. */
 export function areTooLong(facts: Facts, settings: SharedSettings, bytesMax: number): boolean {
   const bytes =
-    KIND_AND_MAC_BYTES +
-    writeSettings(facts, settings).length +
-    writeNames(["tls", "settings", "long-settings"]).length;
+    KIND_AND_MAC_BYTES + writeSettings(facts, settings).length + writeNames(["tls", "long-settings"]).length;
   return bytes > bytesMax || settingsText(settings).length > SETTINGS_BYTES_MAX;
 }
 
@@ -126,7 +124,7 @@ export function readSettings(reader: Reader, bytesMax: number): SharedSettings {
 /** Encodes the names with which the facts end. The version is one of them, because a peer ignores names that it does not know. */
 export function writeNames(
   properties: readonly Property[],
-  release: readonly string[] = [...ABILITIES, `version-${VERSION}`],
+  release: readonly string[] = [`version-${FIRST_NAMED_VERSION}`, `version-${VERSION}`],
 ): Uint8Array {
   const writer = new Writer().u16(properties.length + release.length);
   for (const name of [...properties, ...release]) writer.text(name);
@@ -136,8 +134,7 @@ export function writeNames(
 export function readNames(reader: Reader): Names {
   const names = new Set<string>();
   for (let left = reader.u16(); left > 0; left--) names.add(reader.text());
-  const told = [...names].map((name) => VERSION_NAME.exec(name)?.[1]).find(Boolean);
-  const version = told !== undefined ? Number(told) : names.has(NEWEST_ABILITY) ? PREVIOUS_VERSION : 0;
+  const version = names.values().reduce((most, name) => Math.max(most, Number(VERSION_NAME.exec(name)?.[1] ?? 0)), 0);
   return { version, has: (property) => names.has(property) };
 }
 

@@ -23,7 +23,6 @@ import { PREVIOUS_VERSION } from "../../core/membership/cluster-version.js";
 import type { PeerSettings } from "../../core/membership/peer-settings.js";
 import type { SharedSettings } from "../../core/membership/shared-settings.js";
 import type { NodeId } from "../../core/ports.js";
-import { ABILITY_BITS, BUCKETS_FACT } from "../../core/previous-release.js";
 import { assert, unreachable } from "../../util/assert.js";
 import { equalBytes, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import type { Random } from "../../util/seeded-random.js";
@@ -102,7 +101,6 @@ const NONCE_BYTES = 16;
 const SECURED = 1;
 const SETTLED = 2;
 const SETTINGS_WITH_FACTS = 8;
-const HAS_TLS = 32;
 /** The facts end with names. A peer without this flag is too old to read them. */
 const SENDS_NAMES = 128;
 
@@ -332,7 +330,6 @@ export class Handshake {
     const areBucketsEqual = reader.u8() === 1;
     const told = readSettings(reader, LONG_SETTINGS_BYTES_MAX);
     this.theirSettings = areBucketsEqual ? { ...told, buckets, redeclared } : told;
-    this.theirFacts = this.theirFacts.filter(([field]) => field !== BUCKETS_FACT);
     return this.decide(() => this.settingsMessage(areBucketsEqual));
   }
 
@@ -365,10 +362,9 @@ export class Handshake {
   }
 
   private ownProperties(): Property[] {
-    const { settings, hasLongSettings, hasTls } = this.party;
+    const { settings, hasTls } = this.party;
     const properties: Property[] = hasTls ? ["tls"] : [];
     if (settings !== undefined) properties.push("long-settings");
-    if (settings !== undefined && !hasLongSettings) properties.push("settings");
     return properties;
   }
 
@@ -467,13 +463,10 @@ export class Handshake {
   }
 
   private hello(to: NodeId): Uint8Array {
-    const { self, instance } = this.party;
-    const own = this.ownProperties();
-    const properties = (own.includes("settings") ? SETTINGS_WITH_FACTS : 0) | (own.includes("tls") ? HAS_TLS : 0);
+    const { self, instance, settings, hasLongSettings } = this.party;
     const flags =
       SENDS_NAMES |
-      ABILITY_BITS |
-      properties |
+      (settings !== undefined && !hasLongSettings ? SETTINGS_WITH_FACTS : 0) |
       (this.secret === undefined ? 0 : SECURED) |
       (this.party.isSettled() ? SETTLED : 0);
     const writer = new Writer().u8(KIND.hello).u16(PROTOCOL).text(self).text(to);

@@ -5,31 +5,35 @@
  * For each peer it counts how often the release has changed, beginning with the previous one. So an odd count means that
  * the peer is upgraded, and of two counts the higher one is the later news, whatever the clocks say.
  */
-import { FORMAT_WITH_NEW_DATA, PREVIOUS_VERSION, VERSION } from "../../core/membership/cluster-version.js";
-import { parseUpgrades, type Upgrades } from "../../core/membership/shared-settings.js";
-import type { NodeId, Storage } from "../../core/ports.js";
+import { PREVIOUS_VERSION, VERSION } from "../../core/membership/cluster-version.js";
+import { parseUpgrades, UPGRADES_NAME, type Upgrades } from "../../core/membership/shared-settings.js";
+import type { NodeId, Storage, Write } from "../../core/ports.js";
 import { ownKey, ownRecord, readOwnRecord } from "../../core/replica/storage-keys.js";
-import { noteOf } from "../../core/replica/store-notes.js";
+import { NEW_DATA, versionNoteOf } from "../../core/replica/store-notes.js";
 import { textOf, utf8 } from "../../util/bytes.js";
 import { tryParseJson } from "../../util/exact-json.js";
 import { USUAL_FORMAT } from "../storage/format.js";
 
-const RECORD_KEY = ownKey(`upgrades-to-${VERSION}`);
+const RECORD_KEY = ownKey(UPGRADES_NAME);
 
 export class MemberVersions {
   /** The lowest version that a peer may have. */
   lowestAccepted: number;
+  /** The notes of all data that this store may have or get without a gate. */
+  private readonly notes: readonly Write[];
   private readonly changes: Map<NodeId, number>;
   /** What this process has last stored. */
   private saved: string | undefined;
 
   constructor(
     private readonly storage: Pick<Storage, "durable" | "commit" | "release">,
-    private readonly formatAtStart: number,
+    formatAtStart: number,
   ) {
     const record = readOwnRecord(storage, RECORD_KEY);
     this.changes = new Map(record && parseUpgrades(tryParseJson(textOf(record) ?? "")));
-    this.lowestAccepted = formatAtStart >= FORMAT_WITH_NEW_DATA ? VERSION : PREVIOUS_VERSION;
+    const allowed = NEW_DATA.filter(({ format }) => format <= Math.max(formatAtStart, USUAL_FORMAT));
+    this.notes = allowed.map(({ version }) => versionNoteOf(version));
+    this.lowestAccepted = Math.max(PREVIOUS_VERSION, ...allowed.map(({ version }) => version));
   }
 
   get upgrades(): Upgrades {
@@ -60,10 +64,8 @@ export class MemberVersions {
     const text = JSON.stringify(this.upgrades);
     if (text === this.saved) return;
     this.saved = text;
-    const record = { ...ownRecord(RECORD_KEY, utf8(text)), format: USUAL_FORMAT };
-    // The rebuild of a damaged store keeps its format, but may lose the note, from which backups take theirs.
-    const notes = this.formatAtStart >= FORMAT_WITH_NEW_DATA ? [noteOf("version-12")] : [];
-    this.storage.commit([record, ...notes], (error) => {
+    // The rebuild of a damaged store keeps its format, but may lose the notes, from which backups take theirs.
+    this.storage.commit([ownRecord(RECORD_KEY, utf8(text)), ...this.notes], (error) => {
       if (error !== undefined) this.saved = undefined;
     });
     this.storage.release();

@@ -124,8 +124,7 @@ export class TcpTransport implements Transport {
       },
     };
     const onAccepted = ({ peer, version, settings: theirs }: AcceptedEnd) => {
-      // A later release counts the upgrades to itself.
-      versions?.learn((version === VERSION && theirs?.upgrades) || [], this.connectedVersions().set(peer, version));
+      versions?.learn(theirs?.upgrades ?? [], this.connectedVersions().set(peer, version));
       peerSettings?.learn(peer, theirs);
       const { host, peer: port } = theirs?.address ?? {};
       if (host === undefined || port === undefined) return;

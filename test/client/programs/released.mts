@@ -1,7 +1,7 @@
 /** Uses of the client's types that the last release accepts. typed.long.ts compiles this program, and nothing runs it. */
 import { type Bucket, type BucketOptions, type GetOptions, type GetResult, type Index, MurmurClient } from "murmurdb/client";
 import type { BatchOptions, BatchResult, TransactItems, Transaction, TransactionRead, TransactResult } from "murmurdb/client";
-import { MurmurError } from "murmurdb/client";
+import { MurmurError, type NarrowedRead } from "murmurdb/client";
 
 export interface CachedRead<Value> extends GetResult<Value> {
   readonly ageMs: number;
@@ -40,8 +40,8 @@ export const wrappedIndex: Index<string> = { name: "", find: (given) => index.fi
 
 declare function stored<Value>(bucket: string, key: unknown): TransactionRead<Value>;
 export class StandIn implements Transaction {
-  async get<Value>(bucket: string, key: string): Promise<TransactionRead<Value>> {
-    return stored(bucket, key);
+  async get<Value>(bucket: unknown, key: string): Promise<NarrowedRead<Value>> {
+    return stored(String(bucket), key) as NarrowedRead<Value>;
   }
   async getMany<Value>(bucket: string, keys: readonly unknown[]): Promise<TransactionRead<Value>[]> {
     return keys.map((key) => stored(bucket, key));

@@ -7,7 +7,6 @@ import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Put } from "../../../src/core/crdt/operation.js";
 import { EditedEntries } from "../../../src/core/crdt/redis/redis-entries.js";
 import { jsonOf } from "../../../src/core/crdt/redis/redis-value.js";
-import { PREVIOUS_VERSION } from "../../../src/core/membership/cluster-version.js";
 import { ALL_RECORDS, isSoundRecord, SPACE } from "../../../src/core/replica/storage-keys.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
@@ -117,12 +116,6 @@ test("the version and the expiry come from the acceptors, also if the value is t
   warm(cluster);
   cluster.run(2000);
   assert.equal(markAt(cluster, "n2"), undefined);
-});
-
-test("no read names a value while a member runs the previous release", () => {
-  const cluster = clusterOf({}, ({ network }) => network.versions.set("n3", PREVIOUS_VERSION));
-  assert.equal(markAt(cluster, "n1"), "first");
-  for (const node of cluster.ids) assert.equal(cluster.meter(node).sum("murmur_conditional_reads_total"), 0);
 });
 
 const FINDERS: Record<string, (cluster: SimCluster) => unknown> = {

@@ -2,11 +2,20 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type AllReplies, type AskAllDeps, askAll, nodesWithRecords } from "../../../src/core/coordinator/ask-all.js";
+
 import type { Reply } from "../../../src/core/rpc/messages.js";
 import { SimClock } from "../../../src/sim/clock.js";
+import { NO_BYTES } from "../../../src/util/bytes.js";
 
 const PATIENCE_MS = 100;
-const REPLY: Reply = { kind: "clock-check-reply", wereRight: true };
+const QUESTION = {
+  kind: "held",
+  storageKey: NO_BYTES,
+  stamp: { timeUs: 1, actor: 2n },
+  agoUs: 0,
+  clockAtArrival: undefined,
+} as const;
+const REPLY: Reply = { kind: "held-reply", heldUs: undefined, wasStored: false };
 
 function setUp(enough = Number.POSITIVE_INFINITY) {
   const clock = new SimClock();
@@ -21,11 +30,11 @@ function setUp(enough = Number.POSITIVE_INFINITY) {
   };
   const isAlive = (node: string) => node !== "n3";
   const deps = { clock: clock.nodeClock({}), ring, rpc, isAlive } as unknown as AskAllDeps;
-  const outcomes: AllReplies<"clock-check">[] = [];
-  askAll<"clock-check">(
+  const outcomes: AllReplies<"held">[] = [];
+  askAll<"held">(
     deps,
     {
-      requestFor: () => ({ kind: "clock-check", sinceUs: 0 }),
+      requestFor: () => QUESTION,
       timeoutMs: 1000,
       patienceMs: PATIENCE_MS,
       isEnough: (replies) => replies.size >= enough,

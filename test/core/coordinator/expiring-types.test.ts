@@ -9,13 +9,9 @@ import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { View } from "../../../src/core/crdt/lattice.js";
 import { type Expiry, NEVER_MS, type Op } from "../../../src/core/crdt/operation.js";
 import type { Seen } from "../../../src/core/crdt/seen.js";
-import { PREVIOUS_VERSION } from "../../../src/core/membership/cluster-version.js";
-import { ALL_RECORDS, SPACE } from "../../../src/core/replica/storage-keys.js";
-import { noteKeyOf } from "../../../src/core/replica/store-notes.js";
-import { partitionOf } from "../../../src/core/ring/layout.js";
+import { ALL_RECORDS } from "../../../src/core/replica/storage-keys.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { textOf, utf8 } from "../../../src/util/bytes.js";
-import { tokenOf } from "../../../src/util/hash.js";
 import { marking, until } from "../crdt/lives/expiring-key.js";
 
 const HOUR_MS = 3_600_000;
@@ -80,10 +76,6 @@ class ExpiryCluster extends SimCluster {
         .keys(ALL_RECORDS.from, ALL_RECORDS.to, 10)
         .map((storageKey) => this.disk(node).peek(storageKey)?.length ?? 0);
     return Math.max(0, ...this.ids.flatMap(sizesAt));
-  }
-
-  hasNewFormat(node: string): boolean {
-    return this.disk(node).peek(noteKeyOf("version-12")) !== undefined;
   }
 
   isolate(node: string): void {
@@ -211,42 +203,6 @@ test("a replica whose clock has jumped does not judge an expiry", () => {
   cluster.run(5000);
   assert.notEqual(typeof cluster.change("n3", add(1), "ONE"), "number");
 });
-
-test("an expiry is refused while a member runs the previous release, and nothing gets the new format", () => {
-  const cluster = new ExpiryCluster();
-  cluster.network.versions.set("n3", PREVIOUS_VERSION);
-  assert.equal(cluster.change("n1", add(1, cluster.after(1000))), "not-upgraded");
-  assert.equal(cluster.change("n1", { kind: "touch", expiry: until(NEVER_MS) }), "not-upgraded");
-  assert.equal(cluster.change("n1", add(1, until(NEVER_MS)), "ALL"), 1);
-  cluster.network.versions.clear();
-  assert.equal(cluster.change("n1", add(1), "ALL"), 2);
-  assert.ok(!cluster.ids.some((node) => cluster.hasNewFormat(node)));
-});
-
-for (const id of [undefined, changeIdOf("event", add(1))]) {
-  test(`each store gets the new format with its first expiring record or hint, ${id ? "with" : "without"} an id`, () => {
-    const cluster = new ExpiryCluster({ nodes: 5 });
-    const hasKeysIn = (node: string, space: number) =>
-      cluster.disk(node).keys(Uint8Array.of(space), Uint8Array.of(space + 1), 1).length > 0;
-    const check = () => {
-      for (const node of cluster.ids) {
-        const hasData = hasKeysIn(node, SPACE.records) || hasKeysIn(node, SPACE.hints);
-        if (hasData) assert.ok(cluster.hasNewFormat(node), node);
-      }
-    };
-    const down = cluster.layout.owners[0]?.[partitionOf(cluster.layout.partitions, tokenOf(KEY.key))]?.[0] as string;
-    cluster.crash(down);
-    cluster.run(10_000);
-    cluster.change(cluster.ids.find((node) => node !== down) as string, add(1, cluster.after(HOUR_MS)), "QUORUM", {
-      id,
-    });
-    cluster.run(1000);
-    assert.ok(cluster.ids.some((node) => hasKeysIn(node, SPACE.hints) && !hasKeysIn(node, SPACE.records)));
-    check();
-    cluster.startAll(20_000);
-    assert.ok(cluster.hasNewFormat(down));
-  });
-}
 
 const QUICK_COLLECTION = { writeAgeMsMax: 30_000, tombstoneCollectionIntervalMs: 1000, idKeptMs: 60_000 };
 

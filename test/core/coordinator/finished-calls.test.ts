@@ -11,10 +11,10 @@ import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
-import { repeatableAfterMs } from "../../../src/util/late-attempts.js";
+import { stamped } from "./client-attempts.js";
 
 const TIMEOUT_MS = 2000;
-const REPEATED_MS = repeatableAfterMs(TIMEOUT_MS);
+const REPEATED_MS = 500;
 const put = (value: string): Op => ({ kind: "put", contentType: "", value: utf8(value), expiresAtMs: undefined });
 const DELETE: Op = { kind: "delete" };
 
@@ -78,12 +78,12 @@ class Scene {
     const { op, hasId } = this.call;
     const request = { ...this.requestOf(op), timeoutMs: TIMEOUT_MS - (repeatedMs ?? 0) };
     if (hasId) return { ...request, id: changeIdOf("once", op) };
-    return { ...request, attempt: { begunUs: this.begunUs, repeatedMs } };
+    return stamped(request, { begunUs: this.begunUs, repeatedMs });
   }
 }
 
 for (const [name, call] of Object.entries(CALLS)) {
-  test(`a ${name} whose stamp waits for the disk during a pause leaves a later write`, () => {
+  test(`a ${name} that waits for the disk during a pause leaves a later write`, () => {
     const scene = new Scene(call);
     const { cluster } = scene;
     cluster.storage("n1").delaySyncs(30);

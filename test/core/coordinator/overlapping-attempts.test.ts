@@ -5,10 +5,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
+import type { WriteOutcome } from "../../../src/core/coordinator/requests.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { between, pick, type Random, SeededRandom, shuffled } from "../../../src/util/seeded-random.js";
+import { finishCall, stamped } from "./client-attempts.js";
 
 const TIMEOUT_MS = 2000;
 const REPEATED_MS = TIMEOUT_MS / 4;
@@ -49,36 +51,47 @@ const CONDITIONS: Record<string, Condition> = {
 function putTwice(cluster: SimCluster, random: Random, key: Uint8Array): boolean {
   const level = pick(random, ["QUORUM", "ALL"] as const);
   const nowUs = () => Math.floor(cluster.clock.wallMs() * 1000);
-  const requestOf = (value: string, begunUs: number, repeatedMs?: number) => ({
+  const requestOf = (value: string, repeatedMs = 0) => ({
     bucket: "b",
     key,
     level,
     op: { kind: "put", contentType: "", value: utf8(value), expiresAtMs: undefined } as const,
     context: EMPTY_CONTEXT,
-    timeoutMs: TIMEOUT_MS - (repeatedMs ?? 0),
-    attempt: { begunUs, repeatedMs },
+    timeoutMs: TIMEOUT_MS - repeatedMs,
   });
 
   const begunUs = nowUs();
   let hasSucceeded = false;
+  let isSecondRound = false;
   const send = (node: string, delayMs: number, repeatedMs?: number) => {
     cluster.network.slow(node, pick(random, [1, 1, 30, 100, 300]));
-    cluster.clock.after(delayMs, () =>
-      cluster.member(node).write(requestOf("one", begunUs, repeatedMs), ({ ok }) => {
-        hasSucceeded ||= ok;
-      }),
-    );
+    const onFirstRound = (outcome: WriteOutcome) => {
+      // A client heeds no attempt of the first round once it has begun the second.
+      if (hasSucceeded || isSecondRound) return;
+      hasSucceeded = outcome.ok;
+      if (outcome.ok || outcome.failure.aboveUs === undefined) return;
+      isSecondRound = true;
+      const again = stamped(requestOf("one"), { begunUs: nowUs(), repeatedMs: undefined }, outcome.failure.aboveUs);
+      cluster.clock.after(0, () =>
+        cluster.member(node).write(again, ({ ok }) => {
+          hasSucceeded = ok;
+        }),
+      );
+    };
+    const attempt = stamped(requestOf("one", repeatedMs), { begunUs, repeatedMs });
+    cluster.clock.after(delayMs, () => cluster.member(node).write(attempt, onFirstRound));
   };
   const [first, second] = shuffled(random, COORDINATORS) as [string, string];
   send(first, pick(random, [0, 100, 350, 480, 520, 600]));
   cluster.clock.after(REPEATED_MS, () => {
-    if (!hasSucceeded) send(second, pick(random, [0, 50, 200]), REPEATED_MS);
+    if (!hasSucceeded && !isSecondRound) send(second, pick(random, [0, 50, 200]), REPEATED_MS);
   });
   cluster.runUntil(() => hasSucceeded || nowUs() > begunUs + TIMEOUT_MS * 1000);
   if (!hasSucceeded) return false;
 
   cluster.run(pick(random, [0, 10, 60, 150]));
-  return cluster.write(pick(random, COORDINATORS), requestOf("two", nowUs())).ok;
+  return finishCall(cluster, pick(random, COORDINATORS), requestOf("two"), { begunUs: nowUs(), repeatedMs: undefined })
+    .ok;
 }
 
 for (const [name, { offsetsMs, beforeCall }] of Object.entries(CONDITIONS)) {

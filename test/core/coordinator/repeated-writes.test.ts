@@ -1,33 +1,39 @@
-/** Writes with `Murmur-Began` alone, on virtual time: a second attempt replaces what is older than the call, and nothing newer. */
+/** Retried writes, on virtual time: a second attempt replaces what is older than the call, and nothing newer. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
+import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { callStampOf } from "../../../src/core/coordinator/call-stamp.js";
+import type { Attempt } from "../../../src/core/coordinator/repeated-write.js";
 import type { WriteRequest } from "../../../src/core/coordinator/requests.js";
 import { EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { planOf, propose, settle } from "../cluster-log/logged-cluster.js";
+import { finishCall, stamped } from "./client-attempts.js";
 
 const TIMED = { bucket: "b", key: utf8("ada"), timeoutMs: 2000, level: "QUORUM" } as const;
 const DELETE: Op = { kind: "delete" };
 const put = (value: string): Op => ({ kind: "put", contentType: "", value: utf8(value), expiresAtMs: undefined });
+const requestOf = (op: Op): WriteRequest => ({ ...TIMED, op, context: EMPTY_CONTEXT });
 
 function clusterOf(seed: string, limits = {}, shape = {}) {
   const cluster = new SimCluster({ seed, bucket: { type: "register" }, limits, ...shape });
   cluster.startAll();
   // What the store's own start has stamped lies behind.
   cluster.run(5000);
-  const write = (at: string, op: Op, attempt?: WriteRequest["attempt"]) =>
-    cluster.write(at, { ...TIMED, op, context: EMPTY_CONTEXT, attempt });
+  const write = (at: string, op: Op, attempt?: Attempt) =>
+    attempt === undefined ? cluster.write(at, requestOf(op)) : finishCall(cluster, at, requestOf(op), attempt);
+  /** An attempt whose call has ended, so that no second round follows it. */
+  const leftOver = (at: string, op: Op, attempt: Attempt) => cluster.write(at, stamped(requestOf(op), attempt));
   const read = (at = "n1") => {
     const outcome = cluster.read(at, { ...TIMED, hedge: DEFAULT_HEDGE, readRepair: true });
     assert.ok(outcome.ok);
     return outcome.view.contents.map(({ value }) => Buffer.from(value).toString()).join();
   };
   const nowUs = () => Math.floor(cluster.clock.wallMs() * 1000);
-  return { cluster, write, read, nowUs };
+  return { cluster, write, leftOver, read, nowUs };
 }
 
 test("a repeated write replaces an older value, and is made once", () => {
@@ -64,32 +70,29 @@ test("a repeated write or delete leaves what another client has written since", 
 });
 
 test("a first attempt that comes late does not replace what its client has written since", () => {
-  const { cluster, write, read, nowUs } = clusterOf("late");
+  const { cluster, write, leftOver, read, nowUs } = clusterOf("late");
   const begunUs = nowUs();
   cluster.run(600);
   assert.ok(write("n2", put("one"), { begunUs, repeatedMs: 600 }).ok);
   assert.ok(write("n2", put("two"), { begunUs: nowUs(), repeatedMs: undefined }).ok);
   cluster.run(300);
-  write("n3", put("one"), { begunUs, repeatedMs: undefined });
+  leftOver("n3", put("one"), { begunUs, repeatedMs: undefined });
   assert.equal(read(), "two");
 });
 
-test("with far replicas, first attempts of a busy key succeed although it is too late for a second round", () => {
+test("with far replicas, the first rounds of a busy key succeed", () => {
   const { cluster, read, nowUs } = clusterOf("busy");
   cluster.network.distanceMs = (from, to) => (from === to ? 0 : 0.15 * TIMED.timeoutMs);
   const succeeded: boolean[] = [];
   for (let index = 0; index < 40; index++) {
     const attempt = { begunUs: nowUs(), repeatedMs: undefined };
-    cluster
-      .member(cluster.memberFor(index))
-      .write({ ...TIMED, op: put(String(index)), context: EMPTY_CONTEXT, attempt }, ({ ok }) => {
-        succeeded[index] = ok;
-      });
+    cluster.member(cluster.memberFor(index)).write(stamped(requestOf(put(String(index))), attempt), ({ ok }) => {
+      succeeded[index] = ok;
+    });
     cluster.run(70);
   }
   cluster.run(TIMED.timeoutMs);
-  // Nothing follows the last few, so their callers may have to send them again.
-  assert.deepEqual(succeeded.slice(0, 30), Array(30).fill(true));
+  assert.deepEqual(succeeded, Array(40).fill(true));
   assert.equal(read(), "39");
 });
 
@@ -108,42 +111,29 @@ test("a write above a value that its coordinator's own replica holds takes only 
   assert.equal(read(), "new");
 });
 
-test("a first attempt that has yielded returns a context above all that was acknowledged before its call", () => {
-  const { cluster, nowUs } = clusterOf("busy");
+test("a write that a later one has passed returns a context above all that was acknowledged before its call", () => {
+  const { cluster, write, nowUs } = clusterOf("busy");
   cluster.network.distanceMs = (from, to) => (from === to ? 0 : 0.15 * TIMED.timeoutMs);
-  const write = (index: number, options: object, onStamp: (timeUs: number) => void) =>
-    cluster
-      .member(cluster.memberFor(index))
-      .write({ ...TIMED, op: put(String(index)), context: EMPTY_CONTEXT, ...options }, (outcome) => {
-        if (outcome.ok) onStamp(highestTimeUs(outcome.context));
-      });
   const aheadUs = nowUs() + 1000 * TIMED.timeoutMs;
-  write(0, { stampUs: aheadUs }, () => {});
-  cluster.run(0.4 * TIMED.timeoutMs);
-
-  let yieldedUs = 0;
-  write(1, { attempt: { begunUs: nowUs(), repeatedMs: undefined } }, (timeUs) => {
-    yieldedUs = timeUs;
-  });
-  cluster.run(0.05 * TIMED.timeoutMs);
-  write(2, { stampUs: aheadUs + 10 }, () => {});
-  cluster.run(TIMED.timeoutMs);
-  assert.equal(yieldedUs, aheadUs + 1);
+  assert.ok(cluster.write("n1", { ...requestOf(put("before")), stampUs: aheadUs }).ok);
+  cluster.clock.after(0.05 * TIMED.timeoutMs, () =>
+    cluster.member("n3").write({ ...requestOf(put("passing")), stampUs: aheadUs + 10 }, () => {}),
+  );
+  const outcome = write("n2", put("passed"), { begunUs: nowUs(), repeatedMs: undefined });
+  assert.ok(outcome.ok);
+  assert.equal(highestTimeUs(outcome.context), aheadUs + 1);
 });
 
-test("with far replicas, a first attempt replaces a stamp from a fast clock only if it has met that stamp in time", () => {
+test("with far replicas, a first attempt replaces a stamp from a fast clock, also if it comes late", () => {
   const shape = { clock: (index: number) => ({ offsetMs: index === 0 ? 3000 : 0, isNeverIdle: true }) };
-  for (const [delayMs, expected] of [
-    [0, "second"],
-    [500, "ahead"],
-  ] as const) {
+  for (const delayMs of [0, 500]) {
     const { cluster, write, read, nowUs } = clusterOf("ahead", {}, shape);
     cluster.network.distanceMs = (from, to) => (from === to ? 0 : 0.125 * TIMED.timeoutMs);
     assert.ok(write("n1", put("ahead")).ok);
     const begunUs = nowUs();
     cluster.run(delayMs);
-    assert.equal(write("n2", put("second"), { begunUs, repeatedMs: undefined }).ok, expected === "second");
-    assert.equal(read(), expected);
+    assert.ok(write("n2", put("second"), { begunUs, repeatedMs: undefined }).ok);
+    assert.equal(read(), "second");
   }
 });
 
@@ -202,17 +192,7 @@ test("a write whose owners answer late is not acknowledged below an earlier one 
   cluster.clock.after(AHEAD_MS + 10, () => {
     for (const owner of owners) cluster.network.resume(owner);
   });
-  const attempt = { begunUs, repeatedMs: undefined };
-  const outcome = cluster.write(stranger, {
-    ...TIMED,
-    timeoutMs: 1000,
-    op: put("new"),
-    context: EMPTY_CONTEXT,
-    attempt,
-  });
-  assert.ok(!outcome.ok && outcome.failure.mayHaveApplied);
-  assert.match(outcome.failure.detail, /send it again/);
-  assert.ok(write(stranger, put("new"), { begunUs, repeatedMs: AHEAD_MS + 10 }).ok);
+  assert.ok(write(stranger, put("new"), { begunUs, repeatedMs: undefined }).ok);
   assert.equal(read(), "new");
 });
 
@@ -259,11 +239,7 @@ function clusterAfterJump(seed: string, nodes: number) {
 test("a write is not acknowledged below an earlier one just after the clock of the only owner has jumped ahead", () => {
   for (const nodes of [1, 3]) {
     const { write, read, nowUs, owner } = clusterAfterJump("jump", nodes);
-    const begunUs = nowUs();
-    const outcome = write(owner, put("new"), { begunUs, repeatedMs: undefined });
-    assert.ok(!outcome.ok);
-    assert.match(outcome.failure.detail, /send it again/);
-    assert.ok(write(owner, put("new"), { begunUs, repeatedMs: JUMP_MS }).ok);
+    assert.ok(write(owner, put("new"), { begunUs: nowUs(), repeatedMs: undefined }).ok);
     assert.equal(read(), "new");
   }
 });
@@ -312,7 +288,8 @@ test("no attempt is acknowledged and left out because the clock of its client is
 
 test("a repeated write leaves a newer value although the clock of its client is ahead", () => {
   const { cluster, write, read, nowUs } = clusterOf("client ahead");
-  for (const aheadMs of STALE_MS) {
+  // A time that is further ahead is refused: see call-stamps.test.ts.
+  for (const aheadMs of STALE_MS.filter((ms) => ms < DEFAULT_LIMITS.clockSkewMsMax)) {
     const begunUs = nowUs() + aheadMs * 1000;
     assert.ok(write("n1", put("first"), { begunUs, repeatedMs: undefined }).ok);
     assert.equal(read(), "first");
@@ -324,28 +301,28 @@ test("a repeated write leaves a newer value although the clock of its client is 
 });
 
 test("a second attempt that is a little late does not replace what its client wrote after the answer to the first", () => {
-  const { cluster, write, read, nowUs } = clusterOf("overtaken");
+  const { cluster, write, leftOver, read, nowUs } = clusterOf("overtaken");
   const begunUs = nowUs();
   cluster.run(500);
   assert.ok(write("n1", put("one"), { begunUs, repeatedMs: undefined }).ok);
   assert.ok(write("n1", put("two"), { begunUs: nowUs(), repeatedMs: undefined }).ok);
   cluster.run(330);
-  write("n3", put("one"), { begunUs, repeatedMs: 500 });
+  leftOver("n3", put("one"), { begunUs, repeatedMs: 500 });
   assert.equal(read(), "two");
 });
 
 test("a second attempt that is a little late does not replace what another client wrote before it was sent", () => {
-  const { cluster, write, read, nowUs } = clusterOf("between");
+  const { cluster, write, leftOver, read, nowUs } = clusterOf("between");
   const begunUs = nowUs();
   assert.ok(write("n1", put("one"), { begunUs, repeatedMs: undefined }).ok);
   cluster.run(400);
   assert.ok(write("n2", put("two")).ok);
   cluster.run(430);
-  write("n3", put("one"), { begunUs, repeatedMs: 500 });
+  leftOver("n3", put("one"), { begunUs, repeatedMs: 500 });
   assert.equal(read(), "two");
 });
 
-/** A client sends its write to a second node after a quarter of its time, and still waits for the first. */
+/** A client sends its write to a second node after this time, and still waits for the first. */
 const REPEATED_MS = 700;
 
 const withClockAhead = (ahead: number, offsetMs: number) => ({
@@ -353,7 +330,7 @@ const withClockAhead = (ahead: number, offsetMs: number) => ({
 });
 
 test("a second attempt that the first has overtaken leaves a later write, while a peer's clock is doubted", () => {
-  // The later write comes before the read of the second attempt, between its read and its write, or after both.
+  // The later write comes before the second attempt reaches the replicas, before it asks what they held, or after both.
   for (const pauseMs of [0, 25, 50, 100, 150, 200, 400]) {
     for (const op of [put("one"), DELETE]) {
       const { cluster, write, read, nowUs } = clusterOf("overtaken in doubt", {}, withClockAhead(1, 150));
@@ -361,7 +338,7 @@ test("a second attempt that the first has overtaken leaves a later write, while 
       cluster.run(REPEATED_MS);
       cluster.network.slow("n3", 100);
       const attempt = { begunUs, repeatedMs: REPEATED_MS };
-      cluster.member("n3").write({ ...TIMED, op, context: EMPTY_CONTEXT, attempt }, () => {});
+      cluster.member("n3").write(stamped(requestOf(op), attempt), () => {});
       assert.ok(write("n1", op, { begunUs, repeatedMs: undefined }).ok);
       cluster.run(pauseMs);
       assert.ok(write("n1", put("two"), { begunUs: nowUs(), repeatedMs: undefined }).ok);
@@ -377,7 +354,7 @@ test("a second attempt that the first has overtaken leaves a later write, althou
   cluster.run(REPEATED_MS);
   cluster.network.slow("n3", 100);
   const attempt = { begunUs, repeatedMs: REPEATED_MS };
-  cluster.member("n3").write({ ...TIMED, op: put("one"), context: EMPTY_CONTEXT, attempt }, () => {});
+  cluster.member("n3").write(stamped(requestOf(put("one")), attempt), () => {});
   assert.ok(write("n1", put("one"), { begunUs, repeatedMs: undefined }).ok);
   assert.ok(write("n1", put("two")).ok);
   cluster.run(TIMED.timeoutMs);
@@ -396,8 +373,6 @@ test("a repeated write succeeds and leaves a newer value from a clock that is a 
 test("while clocks are doubted, a second attempt succeeds after the first was applied and its node has hung", () => {
   const { cluster, write, read, nowUs } = clusterOf("hung", {}, withClockAhead(1, 150));
   const begunUs = nowUs();
-  // The first attempt takes a moment to arrive, so its stamp is later than the beginning of the call.
-  cluster.run(10);
   assert.ok(write("n1", put("one"), { begunUs, repeatedMs: undefined }).ok);
   cluster.network.pause("n1");
   cluster.run(REPEATED_MS);

@@ -224,10 +224,6 @@ class StallingPort implements Transport {
     return this.inner.isConnected(to);
   }
 
-  versionOf(to: NodeId): number | undefined {
-    return this.inner.versionOf(to);
-  }
-
   release(): void {
     if (!this.isStalled) this.inner.release();
   }

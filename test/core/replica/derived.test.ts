@@ -28,7 +28,7 @@ function setUp() {
   const clock = new SimClock();
   const storage = new SimStorage({ clock: clock.nodeClock({}), disk: new SimDisk(false), commitMs: 1 });
   const turn = new Turn({ storage, transport: { release() {} } } as unknown as World);
-  const derived = new DerivedWrites(turn.world.storage, () => []);
+  const derived = new DerivedWrites(turn.world.storage);
   const seen: string[] = [];
   const shown = (state: Uint8Array | undefined) => (state === undefined ? "nothing" : textOf(state));
   derived.add({

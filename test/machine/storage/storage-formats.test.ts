@@ -7,7 +7,6 @@ import { copyChanges, copyState } from "../../../src/backup/backup-entries.js";
 import { backupFormatOf, readPart } from "../../../src/backup/backup-parts.js";
 import { bucketSizesIn } from "../../../src/backup/bucket-sizes.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
-import { ClusterVersion } from "../../../src/core/membership/cluster-version.js";
 import { StorageDamage, type Write } from "../../../src/core/ports.js";
 import {
   ALL_RECORDS,
@@ -16,7 +15,7 @@ import {
   isSoundRecord,
   orderedToken,
 } from "../../../src/core/replica/storage-keys.js";
-import { hasNote, newDataNoteIn } from "../../../src/core/replica/store-notes.js";
+import { hasNote, versionNoteOf } from "../../../src/core/replica/store-notes.js";
 import { connect } from "../../../src/machine/storage/open.js";
 import { openStorage, type SqliteStorage } from "../../../src/machine/storage/storage.js";
 import { upgradeStore } from "../../../src/machine/storage/upgrade.js";
@@ -239,8 +238,8 @@ describe("large values", () => {
 describe("formats", () => {
   test("a store keeps its tables and pages through a change of its format and a rebuild", async () => {
     for (const [format, expected] of [
-      [1, { format: 8, pageBytes: 8192 }],
-      [3, { format: 8, pageBytes: 4096 }],
+      [1, { format: 9, pageBytes: 8192 }],
+      [3, { format: 9, pageBytes: 4096 }],
     ] as const) {
       const dir = await filled(format);
       await using(dir, async (storage) => {
@@ -262,7 +261,7 @@ describe("formats", () => {
       const { written, gone } = copyChanges(fileOf(dir), () => ({ files: [fileOf(full)], target: fileOf(increment) }));
       assert.deepEqual([written, gone], [1, 1]);
       copyState([fileOf(full), fileOf(increment)], fileOf(restored));
-      assert.deepEqual([headerOf(full as string).format, headerOf(restored as string).format], [8, 8]);
+      assert.deepEqual([headerOf(full as string).format, headerOf(restored as string).format], [9, 9]);
       assert.equal(sql(full as string, "SELECT count(*) FROM sqlite_schema"), 1);
       assert.equal(sql(restored as string, "SELECT count(*) FROM large"), ROWS - 1);
       await using(restored as string, (storage) => {
@@ -274,15 +273,7 @@ describe("formats", () => {
 
 describe("format 9", () => {
   const fileOf = (dir: string) => join(dir, "store.db");
-  const storeNewData = (dir: string) =>
-    using(dir, async (storage) => {
-      const version = new ClusterVersion(newDataNoteIn(storage), [], {
-        isUpgraded: () => true,
-        refusePreviousRelease() {},
-      });
-      await write(storage, [...version.writesForNewData(), putAt(0)]);
-      assert.deepEqual(version.writesForNewData(), []);
-    });
+  const storeNewData = (dir: string) => using(dir, (storage) => write(storage, [versionNoteOf(12), putAt(0)]));
   /** The header of a store, whether it has the note, and its rows that are not sound. */
   const describeStore = async (dir: string) => [
     headerOf(dir),
@@ -318,21 +309,21 @@ describe("format 9", () => {
     assert.equal(headerOf(dir).format, 9);
   });
 
-  test("a backup has it from then on, and so has the store that is restored from it", async () => {
+  test("every backup has it, and so has the store that is restored from one", async () => {
     const dir = await filled(1);
     const [full, first, second] = [1, 2, 3].map(() => fileOf(temporaryFolder())) as [string, string, string];
     copyChanges(fileOf(dir), () => ({ files: [], target: full }));
     await storeNewData(dir);
     copyChanges(fileOf(dir), () => ({ files: [full], target: first }));
     copyChanges(fileOf(dir), () => ({ files: [full, first], target: second }));
-    for (const [files, backupFormat, storeFormat, isNoted] of [
-      [[full], 8, 8, false],
-      [[full, first, second], 9, 9, true],
+    for (const [files, isNoted] of [
+      [[full], false],
+      [[full, first, second], true],
     ] as const) {
       const restored = temporaryFolder();
       copyState(files, fileOf(restored));
-      assert.equal(backupFormatOf([readPart("n1", "", files)]), backupFormat);
-      assert.deepEqual(await describeStore(restored), [{ format: storeFormat, pageBytes: 4096 }, isNoted, []]);
+      assert.equal(backupFormatOf([readPart("n1", "", files)]), 9);
+      assert.deepEqual(await describeStore(restored), [{ format: 9, pageBytes: 4096 }, isNoted, []]);
     }
   });
 });
@@ -348,10 +339,10 @@ describe("the upgrade of a store", () => {
     const { code, stdout, stderr } = await upgrade("n1", "n2");
     assert.equal(code, 1);
     assert.match(stderr, /n1 is not upgraded: there is no .*store\.db/);
-    assert.match(stdout, /^n2 has format 8 now, 1 MiB; it had format 2/);
-    assert.deepEqual(headerOf(dir), { format: 8, pageBytes: 4096 });
+    assert.match(stdout, /^n2 has format 9 now, 1 MiB; it had format 2/);
+    assert.deepEqual(headerOf(dir), { format: 9, pageBytes: 4096 });
     assert.deepEqual([await identityOf(dir), await using(dir, unsound)], [identity, []]);
-    assert.equal((await upgrade("n2")).stdout, "n2 has format 8 already\n");
+    assert.equal((await upgrade("n2")).stdout, "n2 has format 9 already\n");
   });
 
   test("leaves a store as it is that is in use, read by a backup, or damaged", async () => {

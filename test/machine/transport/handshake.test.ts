@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import * as fc from "fast-check";
 import { VERSION } from "../../../src/core/membership/cluster-version.js";
-import { ABILITIES } from "../../../src/core/previous-release.js";
 import { abridged, firstDifference, printable, writeFacts, writeNames } from "../../../src/machine/transport/facts.js";
 import {
   Handshake,
@@ -272,6 +271,7 @@ describe("versions", () => {
   const FACTS_MESSAGE = 3;
   const FLAGS_FROM_END = 9;
   const SENDS_NAMES = 128;
+  const PREVIOUS = ["conversion", `version-${VERSION - 1}`];
   const outcomeOf = (end: HandshakeEnd | undefined) =>
     end?.kind === "accepted" ? end.version : end?.kind === "refused" ? refusalSentence(end.refusal) : end;
   /** How the handshake ends for a dialler and for an acceptor whose peer sends these names. */
@@ -295,13 +295,27 @@ describe("versions", () => {
 
   test("a later release and the previous one are accepted", () => {
     assert.equal(beside(["time-travel", `version-${VERSION + 1}`]), VERSION + 1);
-    assert.equal(beside(ABILITIES), VERSION - 1);
+    assert.equal(beside(PREVIOUS), VERSION - 1);
+  });
+
+  test("a peer has the highest version that it names, in any order", () => {
+    assert.equal(beside([...PREVIOUS, `version-${VERSION}`]), VERSION);
+    assert.equal(beside([`version-${VERSION}`, ...PREVIOUS]), VERSION);
+  });
+
+  test("0.12.0, which takes the first version that is named, finds its own", () => {
+    assert.equal(
+      Buffer.from(writeNames(["tls"]))
+        .toString("latin1")
+        .match(/version-\d+/)?.[0],
+      "version-12",
+    );
   });
 
   test("an older release is refused with both remedies", () => {
     const remedies =
-      /n2: its release is too old.* upgrade all nodes to 0\.11\.0 first, or stop them all .* new release$/;
-    assert.match(String(beside(ABILITIES.filter((name) => name !== "conversion"))), remedies);
+      /n2: its release is too old.* upgrade all nodes to 0\.12\.0 first, or stop them all .* new release$/;
+    for (const names of [["conversion"], [`version-${VERSION - 2}`]]) assert.match(String(beside(names)), remedies);
     const { acceptor } = talk(party("n2"), party("n1"), "n1", (sent) =>
       sent.map((byte, at) => (sent[0] === HELLO && at === sent.length - FLAGS_FROM_END ? byte & ~SENDS_NAMES : byte)),
     );
@@ -310,7 +324,7 @@ describe("versions", () => {
 
   test("a node that has stored new data refuses the previous release too", () => {
     const withNewData = { lowestVersion: () => VERSION };
-    assert.match(String(beside(ABILITIES, withNewData)), /0\.11\.0 cannot read: upgrade the node that runs 0\.11\.0$/);
+    assert.match(String(beside(PREVIOUS, withNewData)), /0\.12\.0 cannot read: upgrade the node that runs 0\.12\.0$/);
     assert.equal(beside([`version-${VERSION}`], withNewData), VERSION);
   });
 });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ClusterVersion, PREVIOUS_VERSION, VERSION } from "../../../src/core/membership/cluster-version.js";
-import { hasNote, newDataNoteIn } from "../../../src/core/replica/store-notes.js";
+import { hasNote, noteOf } from "../../../src/core/replica/store-notes.js";
 import { MemberVersions } from "../../../src/machine/transport/member-versions.js";
 import { SimClock } from "../../../src/sim/clock.js";
 import { SimDisk } from "../../../src/sim/disk.js";
@@ -60,10 +60,21 @@ test("a connected member counts for more than any news of it", () => {
   assert.equal(node.isUpgraded, true);
 });
 
-test("a store of format 9 refuses the previous release, and gets its note back if a rebuild has lost it", () => {
+test("a store of format 9 accepts the previous release, and counts no member as upgraded that has not said so", () => {
   const node = new Member().restart(9);
-  assert.deepEqual([node.versions.lowestAccepted, node.isUpgraded], [VERSION, true]);
-  assert.ok(hasNote(node.meet(VERSION).restart().storage, "version-12"));
+  assert.deepEqual([node.versions.lowestAccepted, node.isUpgraded], [PREVIOUS_VERSION, false]);
+});
+
+test("a store gets format 9 and its note when a peer has accepted its node, and not before", () => {
+  const node = new Member();
+  const formats: (number | undefined)[] = [];
+  const { commit } = node.storage;
+  node.storage.commit = (batch, onDone) => {
+    formats.push(...batch.flatMap(({ format }) => format ?? []));
+    commit.call(node.storage, batch, onDone);
+  };
+  assert.deepEqual([hasNote(node.restart().storage, "version-12"), formats], [false, []]);
+  assert.deepEqual([hasNote(node.meet(PREVIOUS_VERSION).restart().storage, "version-12"), formats], [true, [9]]);
 });
 
 test("the cluster version follows the members until new data is stored", () => {
@@ -74,16 +85,23 @@ test("the cluster version follows the members until new data is stored", () => {
     isUpgraded: (peer: string) => node.versions.isUpgraded(peer),
     refusePreviousRelease: () => void refusals++,
   };
-  const version = new ClusterVersion(newDataNoteIn(node.storage), others, peers);
-  assert.equal(version.current, VERSION);
+  const notes = {
+    writeOf: (version: number) => noteOf(`version-${version}`),
+    isDurable: (version: number) => hasNote(node.storage, `version-${version}`),
+  };
+  const version = new ClusterVersion(notes, others, peers);
+  assert.deepEqual([version.current, version.has(VERSION)], [VERSION, true]);
   others.push("joining");
-  assert.equal(version.current, PREVIOUS_VERSION);
+  node.restart();
+  assert.ok(notes.isDurable(PREVIOUS_VERSION), "the note of an earlier version opens no gate");
+  assert.equal(new ClusterVersion(notes, others, peers).has(VERSION), false);
+  assert.deepEqual([version.current, version.has(VERSION)], [PREVIOUS_VERSION, false]);
 
   // The first batch may fail, so the note goes with each one until it is durable.
-  assert.equal(version.writesForNewData().length, 1);
-  node.storage.commit(version.writesForNewData(), () => {});
+  assert.equal(version.writesForNewData(VERSION).length, 1);
+  node.storage.commit(version.writesForNewData(VERSION), () => {});
   node.storage.release();
   node.restart();
-  assert.deepEqual([version.writesForNewData(), version.current, refusals], [[], VERSION, 1]);
-  assert.ok(new ClusterVersion(newDataNoteIn(node.storage), others, peers).isCurrent);
+  assert.deepEqual([version.writesForNewData(VERSION), version.current, refusals], [[], VERSION, 1]);
+  assert.ok(new ClusterVersion(notes, others, peers).has(VERSION));
 });

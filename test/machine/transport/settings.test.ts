@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { parseClusterFile } from "../../../src/cluster-file/cluster-file.js";
 import type { ClusterConfig } from "../../../src/core/config/cluster.js";
+import { VERSION } from "../../../src/core/membership/cluster-version.js";
 import { PeerSettings } from "../../../src/core/membership/peer-settings.js";
 import {
   bucketConflictOf,
@@ -170,13 +171,12 @@ describe("differences between two nodes", () => {
     assert.deepEqual(told(here, there), ["defaults.consistency.read: QUORUM, ONE"]);
   });
 
-  test("the limit that the previous release has under another name is compared with it", () => {
-    const settings = settingsIn("");
-    const { node } = JSON.parse(settingsText(settings));
-    assert.equal(node["limits.carrierAgeMaxMs"], node["limits.writeAgeMsMax"]);
-    const previous = { ...JSON.parse(settingsText(settings)), node: { "limits.carrierAgeMaxMs": "5" } };
-    const [difference] = differencesOf(settings, parseSettings(JSON.stringify(previous)));
-    assert.deepEqual([difference?.field, difference?.theirs], ["limits.writeAgeMsMax", "5"]);
+  test("the counts of upgrades to another version are ignored, and ours have a name that it ignores", () => {
+    const settings = { ...settingsIn(""), upgrades: [["n2", 1]] as const };
+    const { [`upgrades-to-${VERSION}` as const]: counts, ...others } = JSON.parse(settingsText(settings));
+    assert.deepEqual([counts, others.upgrades], [[["n2", 1]], undefined]);
+    assert.deepEqual(parseSettings(settingsText(settings)).upgrades, counts);
+    assert.equal(parseSettings(JSON.stringify({ ...others, upgrades: counts })).upgrades, undefined);
   });
 
   test("settings survive the way to a peer, which checks them", () => {

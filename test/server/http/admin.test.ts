@@ -319,11 +319,9 @@ test("the API's description has every query parameter", async () => {
     assert.ok(names.includes("sort"), method);
     if (method === "get") for (const part of parts) assert.ok(names.includes(part), part);
     const query = plain.map((name) => `${name}=${values[name]}`).join("&");
-    const [bucket, sent] =
-      method === "post"
-        ? ["visits", ADD]
-        : ["stamped", { headers: { "murmur-began": "1", "murmur-attempt": "final" } }];
-    const got = await edge.ask(method.toUpperCase(), `/v1/buckets/${bucket}/keys/b?${query}`, sent);
+    const [bucket, sent] = method === "post" ? ["visits", ADD] : ["stamped", { headers: { "murmur-began": "1" } }];
+    const actor = names.includes("actor") ? "&actor=0123456789ab" : "";
+    const got = await edge.ask(method.toUpperCase(), `/v1/buckets/${bucket}/keys/b?${query}${actor}`, sent);
     assert.ok([200, 204, 404].includes(got.status), `${method} ${query}`);
   }
 });

@@ -6,14 +6,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as fc from "fast-check";
 import { DirectResponseDecoder, encodeDirectResponse } from "../../../src/api/wire/direct-responses.js";
-import { CANCEL, DIRECT_FRAMES, encodeKeyedRequest, REQUEST_FRAMES } from "../../../src/api/wire/request-frames.js";
+import { CANCEL, encodeKeyedRequest } from "../../../src/api/wire/request-frames.js";
 import { parseServerTiming } from "../../../src/client/values/values.js";
 import { ALL_RECORDS } from "../../../src/core/replica/storage-keys.js";
 import { hashOfToken, newToken, type Role, tokenLine } from "../../../src/server/edge/tokens.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { eventually } from "../../eventually.js";
 import "../../seed.js";
-import { connectWith, type FramedAnswer, keyedTargetOf, NO_BODY } from "./framed.js";
+import { connectWith, type Form, type FramedAnswer, keyedTargetOf, NO_BODY } from "./framed.js";
 import { type Changes, configOf, NOW_MS, startEdge, type TestEdge } from "./harness.js";
 
 const ADA = "/v1/buckets/users/keys/ada";
@@ -65,6 +65,7 @@ const REQUEST = fc.record({
       `hedge=${"9".repeat(5000)}`,
       "stamp=7",
       "repeated=1s",
+      "actor=0123456789ab",
       "sort=a",
     ],
   ),
@@ -118,14 +119,14 @@ const TYPED_REQUEST = fc
   });
 
 /** Sends the requests one after the other, and returns all that a client or an operator could notice. */
-async function traceOf(protocol: string, [changes, headers]: (typeof SETUPS)[number], requests: readonly Request[]) {
+async function traceOf(form: Form, [changes, headers]: (typeof SETUPS)[number], requests: readonly Request[]) {
   const edge = await startEdge({ ...changes, limits: LIMITS });
   const cluster = new SimCluster({ seed: "direct", buckets: Object.fromEntries(configOf({}).buckets) });
   cluster.startAll();
   edge.store.read = (request, done) => done(cluster.read("n1", request));
   edge.store.write = (request, done) => void setImmediate(() => done(cluster.write("n1", request)));
   Object.assign(edge.store, { clockForClient: cluster.member("n1").clockForClient.bind(cluster.member("n1")) });
-  const framed = await connectWith(protocol, edge.server.port, headers);
+  const framed = await connectWith(form, edge.server.port, headers);
   const contexts = new Map<string, string>();
   const answers = [];
   for (const { method, bucket, key, level, more, header, hasContext, bodyBytes, event, json } of requests) {
@@ -137,7 +138,7 @@ async function traceOf(protocol: string, [changes, headers]: (typeof SETUPS)[num
     const context = hasContext ? contexts.get(path) : undefined;
     const sent = context === undefined ? header : [...header, "Murmur-Context", context];
     // A keyed request says this by itself.
-    const accept = protocol === DIRECT_FRAMES || sent.includes("Accept") ? [] : ["Accept", "application/json"];
+    const accept = form === "keyed" || sent.includes("Accept") ? [] : ["Accept", "application/json"];
     const filler = Buffer.alloc(method === "PUT" || bodyBytes > 100 ? bodyBytes : 0, answers.length);
     const body = json === undefined ? filler : Buffer.from(json);
     const target = `${path}?${level && `consistency=${level}&`}${more}`;
@@ -177,8 +178,8 @@ test("the same requests get the same answers, and leave the same rows and metric
       plugins: [fc.unbiased()],
       seed: (fc.readConfigureGlobal().seed ?? 0) + index,
     });
-    const direct = await traceOf(DIRECT_FRAMES, setup, requests);
-    const general = await traceOf(REQUEST_FRAMES, setup, requests);
+    const direct = await traceOf("keyed", setup, requests);
+    const general = await traceOf("with a path", setup, requests);
     assert.deepEqual(direct.trace, general.trace);
     assert.equal(general.direct, 0);
     const isHostRefused = index === 1;
@@ -191,15 +192,15 @@ test("the same requests get the same answers, and leave the same rows and metric
 
 test("the same holds for cells, and for changes of counters, sets and maps", async () => {
   const requests = await fc.sample<Request>(TYPED_REQUEST, { numRuns: 300, plugins: [fc.unbiased()] });
-  const direct = await traceOf(DIRECT_FRAMES, [{}, {}], requests);
-  assert.deepEqual(direct.trace, (await traceOf(REQUEST_FRAMES, [{}, {}], requests)).trace);
+  const direct = await traceOf("keyed", [{}, {}], requests);
+  assert.deepEqual(direct.trace, (await traceOf("with a path", [{}, {}], requests)).trace);
   assert.ok(direct.direct > 10, `${direct.direct} direct answers`);
 });
 
 test("a token that has expired, or that nobody knows, is refused and counted once", async () => {
   const edge = await startEdge({ tokens: LINES });
   for (const name of ["expired", "unknown"] as const) {
-    const framed = await connectWith(DIRECT_FRAMES, edge.server.port, { Authorization: `Bearer ${TOKENS[name]}` });
+    const framed = await connectWith("keyed", edge.server.port, { Authorization: `Bearer ${TOKENS[name]}` });
     assert.equal((await framed.answerTo(framed.send("GET", ADA))).status, 401);
     const counted = edge.meter.readings("murmur_access_refused_total").find(({ labels }) => labels.reason === name);
     assert.equal(counted?.value, 1);
@@ -211,7 +212,7 @@ test("a token that has expired, or that nobody knows, is refused and counted onc
 test("a connection that names another cluster is refused, also on the direct path and before its token", async () => {
   for (const setup of [{}, { tokens: LINES }]) {
     const edge = await startEdge(setup);
-    const framed = await connectWith(DIRECT_FRAMES, edge.server.port, { "Murmur-Cluster": "other" });
+    const framed = await connectWith("keyed", edge.server.port, { "Murmur-Cluster": "other" });
     assert.equal((await framed.answerTo(framed.send("GET", ADA))).status, 417);
     framed.socket.destroy();
     await edge.stop();
@@ -220,7 +221,7 @@ test("a connection that names another cluster is refused, also on the direct pat
 
 test("direct requests count toward the limits, and give their places back however they end", async () => {
   const edge = await startEdge({ limits: { requestsPendingMax: 50 } });
-  const framed = await connectWith(DIRECT_FRAMES, edge.server.port);
+  const framed = await connectWith("keyed", edge.server.port);
   edge.store.held = [];
   const put = () => framed.send("PUT", ADA, [], Buffer.from("Ada"));
   const ids = Array.from({ length: 50 }, put);
@@ -240,7 +241,7 @@ test("direct requests count toward the limits, and give their places back howeve
 
 test("a slow direct request is in the slow log, with the ids of its trace", async () => {
   const edge = await startEdge({ limits: { slowRequestMs: 0 } });
-  const framed = await connectWith(DIRECT_FRAMES, edge.server.port);
+  const framed = await connectWith("keyed", edge.server.port);
   await framed.answerTo(framed.send("PUT", `${ADA}?w=ONE`, ["traceparent", "00-1"], Buffer.from("Ada")));
   const [slow] = (await edge.ask("GET", "/v1/cluster/slow")).json.requests as Record<string, unknown>[];
   assert.deepEqual([slow?.operation, slow?.key, slow?.result, slow?.traceparent], ["put", "ada", "204", "00-1"]);
@@ -265,17 +266,17 @@ test("damaged requests meet no internal error, and leave nothing pending", async
     encodeKeyedRequest(1, method, keyedTargetOf(path) ?? assert.fail(path), named, body);
   const requests = [
     keyed("GET", `${ADA}?r=ONE&timeout=500ms`, []),
-    keyed("PUT", `${ADA}?w=ALL&ttl=5s`, headers.slice(0, 4), Buffer.from("Ada")),
-    keyed("DELETE", "/v1/buckets/users/keys64/YWRh?w=2", headers),
+    keyed("PUT", `${ADA}?w=ALL&ttl=5s&actor=0123456789ab`, headers.slice(0, 4), Buffer.from("Ada")),
+    keyed("DELETE", "/v1/buckets/users/keys64/YWRh?w=2&actor=0123456789ab", headers),
   ];
-  let framed = await connectWith(DIRECT_FRAMES, edge.server.port);
+  let framed = await connectWith("keyed", edge.server.port);
   for (const payload of await fc.sample(fc.oneof(...requests.map(damaged)), { numRuns: 300 })) {
     framed.socket.on("error", () => {});
     framed.sendPayload(payload);
     const isOpen = await framed.answerTo(framed.send("GET", ADA, [], NO_BODY, 7e8)).then(Boolean, () => false);
     framed.answers.length = 0;
     framed.socket.removeAllListeners("error");
-    if (!isOpen) framed = await connectWith(DIRECT_FRAMES, edge.server.port);
+    if (!isOpen) framed = await connectWith("keyed", edge.server.port);
   }
   framed.socket.destroy();
   await eventually(async () => /^murmur_requests_admitted 0$/m.test(String((await edge.ask("GET", "/metrics")).body)));

@@ -98,24 +98,23 @@ describe("the stream of events", () => {
     edge.meter.gauge("murmur_hints_pending", 7);
     let answered = 0;
     const totals = new Map<string, number>();
-    for (const deadline = new Deadline(); answered < 3 || totals.get("mends") === undefined; deadline.check()) {
+    for (const deadline = new Deadline(); answered < 3 || totals.get("readRepairs") === undefined; deadline.check()) {
       const { perSecond, requests, intervalMs, hintsPending, rows, node } = await listener.next("stats");
       answered += requests.answered;
       assert.equal(requests.p99Ms !== undefined, requests.answered > 0);
       assert.ok((requests.p50Ms ?? 0) <= (requests.maxMs ?? 0));
       const { reads, writes, hedges, readRepairs } = perSecond;
       // The commands of the previous release read that name.
-      assert.equal(Reflect.get(perSecond, "mends"), readRepairs);
-      const rates = { ...reads, put: writes.ok ?? 0, sent: hedges.sent ?? 0, mends: readRepairs };
+      const rates = { ...reads, put: writes.ok ?? 0, sent: hedges.sent ?? 0, readRepairs };
       for (const [name, rate] of Object.entries(rates)) {
         if (rate > 0) totals.set(name, (totals.get(name) ?? 0) + (rate * intervalMs) / 1000);
       }
       assert.equal(node, "n1");
       if (answered > 0) assert.equal(rows, 1);
-      if (totals.has("mends")) assert.equal(hintsPending, 7);
+      if (totals.has("readRepairs")) assert.equal(hintsPending, 7);
     }
     const sums = [...totals].map(([name, total]) => [name, Math.round(total)]);
-    assert.deepEqual(Object.fromEntries(sums), { put: 1, ok: 1, "not-found": 1, sent: 4, mends: 1 });
+    assert.deepEqual(Object.fromEntries(sums), { put: 1, ok: 1, "not-found": 1, sent: 4, readRepairs: 1 });
     assert.equal(answered, 3);
   });
 
@@ -125,7 +124,7 @@ describe("the stream of events", () => {
     assert.deepEqual([stats.rows, stats.rebuilding, stats.refusing], [5, 2, "its clock is off"]);
     assert.ok(stats.rssBytes > stats.heapBytes && stats.heapBytes > 1_000_000);
     assert.ok(stats.loopLagMs >= 0 && stats.intervalMs > 0);
-    assert.deepEqual(stats.perSecond, { reads: {}, writes: {}, hedges: {}, readRepairs: 0, mends: 0 });
+    assert.deepEqual(stats.perSecond, { reads: {}, writes: {}, hedges: {}, readRepairs: 0 });
     assert.deepEqual(stats.requests, { pending: 0, answered: 0 });
   });
 

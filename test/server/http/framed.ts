@@ -90,10 +90,13 @@ export function keyedTargetOf(path: string): KeyedTarget | undefined {
   return bucket === undefined ? undefined : { bucket, key: Buffer.from(name, form ? "base64url" : "utf8"), queryText };
 }
 
-export async function connectWith(protocol: string, port: number, headers: Record<string, string> = {}) {
-  const upgrade = { Connection: "Upgrade", Upgrade: `murmur/9, ${protocol}` };
+/** Whether requests for a key are sent in the keyed form, or with their path as all others are. */
+export type Form = "keyed" | "with a path";
+
+export async function connectWith(form: Form, port: number, headers: Record<string, string> = {}) {
+  const upgrade = { Connection: "Upgrade", Upgrade: `murmur/9, ${DIRECT_FRAMES}` };
   const asked = request({ host: "127.0.0.1", port, path: "/v1/frames", headers: { ...upgrade, ...headers } }).end();
   const [response, socket] = await once(asked, "upgrade");
-  assert.deepEqual([response.statusCode, response.headers.upgrade], [101, protocol]);
-  return new Framed(socket, protocol === DIRECT_FRAMES);
+  assert.deepEqual([response.statusCode, response.headers.upgrade], [101, DIRECT_FRAMES]);
+  return new Framed(socket, form === "keyed");
 }

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { Agent, request } from "node:http";
 import { connect as dial } from "node:net";
 import { after, before, test } from "node:test";
-import { CANCEL, DIRECT_FRAMES, encodeRequest, REQUEST_FRAMES } from "../../../src/api/wire/request-frames.js";
+import { CANCEL, encodeRequest } from "../../../src/api/wire/request-frames.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { packFrames } from "../../../src/util/frames.js";
 import { eventually } from "../../eventually.js";
@@ -28,7 +28,7 @@ function release({ store }: TestEdge): void {
 }
 
 function connect(port: number, headers: Record<string, string> = {}): Promise<Framed> {
-  return connectWith(DIRECT_FRAMES, port, headers);
+  return connectWith("keyed", port, headers);
 }
 
 const OMITTED =
@@ -39,7 +39,7 @@ function meaning(headers: Record<string, unknown>): object {
 }
 
 test("each request about data has the answer of HTTP, errors included", async () => {
-  const framed = await connectWith(REQUEST_FRAMES, edge.server.port);
+  const framed = await connectWith("with a path", edge.server.port);
   const json = ["Content-Type", "application/json"];
   const batch = Buffer.from('{"reads":[{"bucket":"users","key":"ada"}]}');
   const requests: readonly (readonly [string, string, (readonly string[])?, Uint8Array?])[] = [
@@ -85,9 +85,9 @@ test("what is not about data is for HTTP, and an id in use or bytes that are no 
   await once(framed.socket, "close");
 });
 
-for (const protocol of [REQUEST_FRAMES, DIRECT_FRAMES]) {
-  test(`${protocol}: a cancelled request gets no answer, and the others do`, async () => {
-    const framed = await connectWith(protocol, edge.server.port);
+for (const form of ["with a path", "keyed"] as const) {
+  test(`${form}: a cancelled request gets no answer, and the others do`, async () => {
+    const framed = await connectWith(form, edge.server.port);
     edge.store.held = [];
     const first = framed.send("GET", ADA);
     const second = framed.send("GET", ADA);
@@ -115,9 +115,9 @@ test("a read that arrives together with its cancellation is not done, and its id
   framed.socket.destroy();
 });
 
-for (const protocol of [REQUEST_FRAMES, DIRECT_FRAMES]) {
-  test(`${protocol}: a request that was cancelled before its turn is not served`, async () => {
-    const framed = await connectWith(protocol, edge.server.port);
+for (const form of ["with a path", "keyed"] as const) {
+  test(`${form}: a request that was cancelled before its turn is not served`, async () => {
+    const framed = await connectWith(form, edge.server.port);
     edge.store.held = [];
     const { length } = edge.store.writes;
     for (let others = 0; others < 40; others++) framed.send("GET", ADA);

@@ -61,7 +61,7 @@ test("wrong parameters are refused by name", async () => {
     ["GET", `${LIST}?after=${next}A`, 400, /^after takes/],
     ["GET", `/v1/buckets/carts/keys?after=${next}`, 400, /^after takes/],
     ["GET", `${LIST}?r=ANY`, 400, /^ANY is a level of writes/],
-    ["GET", `${LIST}?mend=never`, 400, /^unknown parameter "mend"/],
+    ["GET", `${LIST}?readRepair=never`, 400, /^unknown parameter "readRepair"/],
     ["GET", "/v1/buckets/a%20b/keys", 400, /^a bucket's name/],
     ["GET", "/v1/buckets//keys", 400, /^a bucket's name/],
     ["POST", LIST, 405, /takes GET, HEAD$/],

@@ -168,15 +168,6 @@ test("parameters reach the store", async () => {
   }
 });
 
-test("the names that the client of the previous release sends are accepted, as parameters and in a batch", async () => {
-  await edge.ask("GET", "/v1/buckets/users/keys/a?mend=never");
-  assert.equal(edge.store.reads.at(-1)?.readRepair, false);
-  const body = '{"reads":[{"bucket":"users","key":"b"}],"mend":"never"}';
-  await edge.ask("POST", "/v1/batch", { body, headers: { "content-type": "application/json" } });
-  const { key, readRepair } = edge.store.reads.at(-1) ?? {};
-  assert.deepEqual([String(key), readRepair], ["b", false]);
-});
-
 test("an unknown or wrong parameter is refused by name", async () => {
   const table: [method: string, query: string, detail: RegExp][] = [
     ["GET", "r=ANY", /ANY is a level of writes/],
@@ -224,7 +215,7 @@ test("an unknown or wrong parameter is refused by name", async () => {
     ["PUT", "ttl=0s", /duration/],
     ["PUT", "ttl=999999999h", /^ttl is at most 31622400000000ms \(ttlMsMax\)$/],
     ["GET", "readRepair=always", /readRepair takes only never/],
-    ["GET", "readRepair=never&mend=never", /readRepair is given twice/],
+    ["GET", "readRepair=never&readRepair=never", /readRepair is given twice/],
     ["GET", "merge=always", /merge takes only never/],
     ["GET", "hedge=p101", /hedge takes p50 to p99.99, a duration such as 10ms, .* not "p101"/],
     ["GET", "r=ONE#x", /not "ONE#x"/],
@@ -270,17 +261,16 @@ test("a client may stamp its writes if the bucket allows it, above their context
 });
 
 test("a write says when its client began it, and how much later it was repeated", async () => {
-  const headers = { "murmur-began": "1700000000000001", "murmur-attempt": "final" };
+  const headers = { "murmur-began": "1700000000000001" };
   for (const method of ["PUT", "DELETE"]) {
     for (const [query, repeatedMs] of [
-      ["", undefined],
-      ["?repeated=500ms", 500],
+      ["?actor=0123456789ab", undefined],
+      ["?actor=0123456789ab&repeated=500ms", 500],
     ] as const) {
       assert.equal((await edge.ask(method, `/v1/buckets/b/keys/k${query}`, { headers })).status, 204);
       assert.deepEqual(edge.store.writes.at(-1)?.attempt, {
         begunUs: 1_700_000_000_000_001,
         repeatedMs,
-        role: "final",
       });
     }
   }
@@ -288,39 +278,18 @@ test("a write says when its client began it, and how much later it was repeated"
   assert.equal(wrong.status, 400);
 });
 
-test("the retry of a client before the previous release is refused, since its first attempt may still come", async () => {
-  const plain = { "content-type": "application/json", "murmur-began": "1700000000000001" };
-  const headers = { ...plain, "murmur-cluster": String((await edge.ask("GET", "/v1/cluster")).json.cluster) };
-  const body = JSON.stringify({ writes: [{ bucket: "b", key: "k", value: "" }], repeated: "500ms" });
-  const { length } = edge.store.writes;
-  for (const { status, json } of [
-    await edge.ask("PUT", "/v1/buckets/b/keys/k?repeated=500ms", { headers, body: "1" }),
-    await edge.ask("DELETE", "/v1/buckets/b/keys/k?repeated=500ms", { headers }),
-    await edge.ask("POST", "/v1/batch", { headers, body }),
-  ]) {
-    assert.equal(status, 400);
-    assert.match(String(json.detail), /upgrade a client from before 0\.11\.0/);
-  }
-  assert.equal(edge.store.writes.length, length);
-
-  // A program with only Murmur-Began and repeated is served.
-  assert.equal(
-    (await edge.ask("PUT", "/v1/buckets/b/keys/k?repeated=500ms", { headers: plain, body: "1" })).status,
-    204,
-  );
-  assert.equal((await edge.ask("POST", "/v1/batch", { headers: plain, body })).status, 200);
-});
-
 test("a repeated batch needs writes that count once", async () => {
-  const headers = { "content-type": "application/json", "murmur-began": "1700000000000001", "murmur-attempt": "final" };
+  const headers = { "content-type": "application/json", "murmur-began": "1700000000000001" };
   const send = (writes: object[], more: object = {}) =>
-    edge.ask("POST", "/v1/batch", { headers, body: JSON.stringify({ writes, repeated: "500ms", ...more }) });
+    edge.ask("POST", "/v1/batch", {
+      headers,
+      body: JSON.stringify({ writes, actor: "0123456789ab", repeated: "500ms", ...more }),
+    });
   const put = { bucket: "b", key: "k", value: "" };
   assert.equal((await send([put])).status, 200);
   assert.deepEqual(edge.store.writes.at(-1)?.attempt, {
     begunUs: 1_700_000_000_000_001,
     repeatedMs: 500,
-    role: "final",
   });
   const add = { bucket: "visits", key: "k", op: { add: 1 } };
   assert.equal((await send([{ ...add, idempotencyKey: "once" }])).status, 200);

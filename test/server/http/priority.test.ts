@@ -78,7 +78,7 @@ for (const leave of ["end", "resetAndDestroy"] as const)
     edge.store.held = [];
     const socket = connect(edge.server.port, "127.0.0.1");
     socket.write(
-      `DELETE ${ADA} HTTP/1.1\r\nHost: localhost\r\nMurmur-Priority: background\r\nMurmur-Began: ${(NOW_MS - 70) * 1000}\r\n\r\n`,
+      `DELETE ${ADA}?actor=0123456789ab HTTP/1.1\r\nHost: localhost\r\nMurmur-Priority: background\r\nMurmur-Began: ${(NOW_MS - 70) * 1000}\r\n\r\n`,
     );
     await arrived(edge, 1);
     const [background] = edge.store.backgrounds;

@@ -66,7 +66,7 @@ test("a range has cells in order, each with its value and context, and the next 
     { sort: utf8("ö"), view: { contents: [content, content], context } },
   ];
   edge.store.rangeOutcome = { ok: true, cells, next: utf8("ö\u0000"), replicas: [], repaired: [] };
-  const answer = await edge.ask("GET", `${RANGE}?from=a&to=z&limit=2&r=ALL&mend=never`);
+  const answer = await edge.ask("GET", `${RANGE}?from=a&to=z&limit=2&r=ALL&readRepair=never`);
   assert.equal(answer.status, 200);
   const [asked] = edge.store.ranges;
   assert.deepEqual(

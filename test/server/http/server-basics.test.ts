@@ -163,7 +163,6 @@ test("the envelope has the replicas that were asked, and what each had", async (
       { node: "n3", ms: null, askedMs: 0.5, role: "first", state: "failed" },
     ],
     repaired: ["n2"],
-    mended: ["n2"],
   });
   const absent = await edge.ask("GET", "/v1/buckets/users/keys/never", { headers: accept });
   assert.equal(absent.status, 404);

@@ -34,6 +34,14 @@ test("an unknown header is refused with what may be meant, and nothing is writte
   assert.equal((await put({ "X-Murmur-Consistency": "ALL" })).status, 204);
 });
 
+test("a write whose headers a wrapper of node:http has renamed to 0, 1, 2 is refused, since it has lost its condition", async () => {
+  const headers = { 0: "If-None-Match", 1: "*" };
+  const response = await fetch(`${node.url}/v1/buckets/b/keys/garbled`, { method: "PUT", body: "1", headers });
+  assert.equal(response.status, 400);
+  assert.match(await response.text(), /named 0, 1, 2: upgrade a client/);
+  assert.equal(await node.db.bucket("b").exists("garbled"), false);
+});
+
 test("each header of a request that the client sends, or that the manual or the OpenAPI document names, is known", async () => {
   const [, table = ""] = /\| header of a request \|(.*?)\n\n/s.exec(pageText("docs/reference/http.md")) ?? [];
   const ofManual = table.match(/(?<=^\| `)Murmur-[\w-]+/gm) ?? [];

@@ -100,8 +100,8 @@ export const WRITE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "core/coordinator/write-rounds.js",
-        find: "stampAfter(aboveUs + ",
-        replace: "stampAfter(this.guess.timeUs + ",
+        find: "stampAfter(aboveUs)",
+        replace: "stampAfter(this.guess.timeUs)",
       },
     ],
   },

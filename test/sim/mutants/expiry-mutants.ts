@@ -135,16 +135,4 @@ export const EXPIRY_MUTANTS: readonly DirectedMutant[] = [
     edits: [{ file: "server/redis/draft-time.js", find: "dueMs - 1", replace: "nowMs" }],
     killedBy: ["server/redis/draft-time.test", "whose clock is ahead"],
   },
-  {
-    name: "keep-reads-one-replica",
-    defect: "a put with ttl=keep takes the expiry of an earlier version",
-    edits: [{ file: "server/edge/kept-expiry.js", find: 'level: "QUORUM"', replace: 'level: "ONE"' }],
-    killedBy: ["server/http/kept-expiry.test", "a replica that is behind"],
-  },
-  {
-    name: "keep-ignores-failed-read",
-    defect: "a put with ttl=keep is made although the expiry could not be read",
-    edits: [{ file: "server/edge/kept-expiry.js", find: "failed !== undefined", replace: "false" }],
-    killedBy: ["server/http/kept-expiry.test", "cannot be read"],
-  },
 ];

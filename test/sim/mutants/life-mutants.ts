@@ -139,16 +139,4 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
     ],
     killedBy: [CLUSTERS, "keep the latest deadline"],
   },
-  {
-    name: "expiry-beside-previous-release",
-    defect: "a counter gets an expiry while a member runs the previous release",
-    edits: [{ file: "core/coordinator/expiry-gate.js", find: "deps.clusterVersion.isCurrent", replace: "true" }],
-    killedBy: [CLUSTERS, "runs the previous release"],
-  },
-  {
-    name: "hint-without-new-format",
-    defect: "a store with an expiring counter in a hint keeps the format of the previous release",
-    edits: [{ file: "core/replica/derived.js", find: "hasLives(value, HINT_STATE_OFFSET)", replace: "false" }],
-    killedBy: [CLUSTERS, "first expiring record or hint"],
-  },
 ];

@@ -1,25 +1,17 @@
 /** Defects of repeated writes. Most need a late attempt or a wrong clock at one certain moment, and so name a test. */
 import type { Mutant } from "./mutant.js";
 
-const DATED = "core/coordinator/dated-attempts.js";
 const LOG = "core/replica/replaced-stamps.js";
 const CALL_STAMP = "core/coordinator/call-stamp.js";
 const STAMPED = "core/coordinator/call-stamps.test";
 const FINISHED_CALLS = "core/coordinator/finished-calls.test";
-const TESTS = "core/coordinator/repeated-writes.test";
 
 export const REPEATED_WRITE_MUTANTS: readonly Mutant[] = [
   {
-    name: "lost-write-is-repeated-at-once",
-    defect: "a client repeats a write before its lost attempt is late, so that attempt can undo a later write",
-    needs: ({ steps }) => steps.some(({ deed }) => "operation" in deed && deed.operation.strandedMs !== undefined),
-    edits: [{ file: "util/late-attempts.js", find: "return REPEAT_SHARE * timeoutMs;", replace: "return 0;" }],
-  },
-  {
-    name: "late-stamp-is-used",
-    defect: "an attempt that has come in time is stamped above a write that follows its call",
-    killedBy: [FINISHED_CALLS, "a batch at a node whose stamps are ahead"],
-    edits: [{ file: DATED, find: "clockUs <= ceilingUs ?", replace: "true ?" }],
+    name: "retry-without-actor-is-stamped",
+    defect: "a put with Murmur-Began and no actor is stamped on its arrival, so that its retry undoes later writes",
+    killedBy: ["server/http/missing-actor.test", "changes nothing"],
+    edits: [{ file: "server/http/call-stamps.js", find: 'cells !== "register"', replace: "true" }],
   },
   {
     name: "write-with-id-is-stamped-ahead",
@@ -28,22 +20,10 @@ export const REPEATED_WRITE_MUTANTS: readonly Mutant[] = [
     edits: [{ file: "core/replica/hybrid-clock.js", find: "onStamp(isUsable ?", replace: "onStamp(stamp ?" }],
   },
   {
-    name: "late-write-is-new",
-    defect: "a write that comes late is stamped as a new one, above what its client has written since",
-    killedBy: [TESTS, "a first attempt that comes late"],
-    edits: [{ file: "util/late-attempts.js", find: "return LATE_SHARE * timeoutMs;", replace: "return Infinity;" }],
-  },
-  {
     name: "call-begins-with-its-repetition",
     defect: "a node takes the arrival of a repeated attempt for the beginning of its call",
     killedBy: [STAMPED, "never stored"],
     edits: [{ file: "core/coordinator/write-rounds.js", find: "request.attempt?.repeatedMs ?? 0", replace: "0" }],
-  },
-  {
-    name: "made-between-two-clocks",
-    defect: "a write is not refused although the clocks of client and node disagree about its order",
-    killedBy: [TESTS, "what another client wrote before it was sent"],
-    edits: [{ file: DATED, find: "heldUs <= begunUs", replace: "true" }],
   },
   {
     name: "log-ignores-the-calls-own-stamp",
@@ -109,8 +89,6 @@ export const REPEATED_WRITE_MUTANTS: readonly Mutant[] = [
     name: "waited-write-is-stamped-anew",
     defect: "a write that has waited in the request queue is stamped when it begins, above those that have passed it",
     killedBy: ["core/node/large-requests.test", "loses to the writes that have passed it"],
-    edits: [
-      { file: "core/node/client-requests.js", find: "() => this.arrivalOf(timeoutMs)", replace: "() => undefined" },
-    ],
+    edits: [{ file: "core/node/client-requests.js", find: "() => this.arrivalOf()", replace: "() => undefined" }],
   },
 ];

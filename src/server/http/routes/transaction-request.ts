@@ -25,7 +25,7 @@ import { sentText } from "../../../util/sent-json.js";
 import type { Edge } from "../../edge/edge.js";
 import { HTTP_ITEMS } from "../../edge/json-limits.js";
 import type { TtlFrom } from "../expiry.js";
-import { keepRefusal } from "../expiry.js";
+import { keepingExpiry } from "../expiry.js";
 import { hasJson, type ValueForm, valueFormIn, withJsonBytes } from "../json-values.js";
 import { catchRefusal, checkNames, type Fields, fieldsOf, parsedJson, refusal, refuseWith } from "../operations.js";
 import { conditionOfItem, withIfExists } from "../preconditions.js";
@@ -34,8 +34,6 @@ import { BatchParser } from "./batch-request.js";
 /** Either `reads` is empty, or both `writes` and `checks` are. */
 export interface ParsedTransaction extends TransactRequest {
   readonly values: ValueForm;
-  /** Those of the writes that have `"ttl": "keep"`. */
-  readonly keeping: readonly TransactionWrite[];
   readonly reads: readonly TransactionKey[];
 }
 
@@ -61,7 +59,6 @@ export function parseTransaction(
     const parser = new BatchParser(edge, { timeoutMs }, { idKey: undefined, ttlFrom });
     const reads = itemsOf(edge, fields, "reads", (item, place) => parser.read(item, place));
     const writes = itemsOf(edge, fields, "writes", (item, place, index) => writeOf(parser, item, place, index));
-    const keeping = writes.filter((_, index) => (fields.writes as Fields[])[index]?.ttl === "keep");
     const checks = itemsOf(edge, fields, "checks", (item, place) => checkOf(edge, parser, item, place));
     if (onlyWaits && (writes.length === 0 || idKey !== undefined))
       throw refusal("onlyWait", "needs the writes of the refused transaction, and no Idempotency-Key");
@@ -69,7 +66,6 @@ export function parseTransaction(
     const transaction = {
       reads,
       writes,
-      keeping,
       checks,
       id,
       isFirst,
@@ -128,10 +124,9 @@ function writeOf(parser: BatchParser, { ifExists, ...item }: Fields, place: stri
   const isKeeping = item.ttl === "keep" && item.delete !== true;
   // Without the field `op`, a write is a put or a delete.
   const write = parser.write(isKeeping ? { ...item, ttl: undefined } : item, place, index) as TransactionWrite;
-  const condition = withIfExists(ifExists, write.condition, place);
+  const given = withIfExists(ifExists, write.condition, place);
+  const condition = isKeeping && !(given instanceof Problem) ? keepingExpiry(given, `${place}.`) : given;
   if (condition instanceof Problem) throw refuseWith(condition);
-  const problem = isKeeping ? keepRefusal(condition, `${place}.`) : undefined;
-  if (problem !== undefined) throw refuseWith(problem);
   return { ...write, condition };
 }
 
