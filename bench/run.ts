@@ -3,8 +3,7 @@
  * stdout, progress to stderr, JSON, pictures and tables in Markdown to bench/results/.
  */
 
-import { relative } from "node:path";
-import { fileURLToPath } from "node:url";
+import { join, relative } from "node:path";
 import { parseArgs } from "node:util";
 import { machineTime } from "../src/testing/load/machine-time.js";
 import { BENCHES } from "./benches.js";
@@ -19,7 +18,7 @@ import { type BenchOptions, circumstances, type Result, save, tableText } from "
 import { SIZE_FLAGS, SIZE_HELP, sizeOptionsOf } from "./size/options.js";
 import { SOAK_FLAGS, SOAK_HELP, soakOptionsOf } from "./soak/options.js";
 
-const RESULTS_FOLDER = fileURLToPath(new URL("../../bench/results/", import.meta.url));
+const RESULTS_FOLDER = join(import.meta.dirname, "../../bench/results/");
 const EXIT = { ok: 0, failure: 1, usage: 2 } as const;
 
 let isInterrupted = false;

@@ -3,13 +3,12 @@
  * client/, and the files that they import. It takes `--pack-destination FOLDER`, as `npm pack` does.
  */
 import { spawnSync } from 'node:child_process'
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 
-const root = dirname(dirname(fileURLToPath(import.meta.url)))
+const root = dirname(import.meta.dirname)
 const server = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 
 const DEPENDENCIES = ['murmurhash3js']
@@ -40,18 +39,15 @@ function pack() {
   const { './client': main, ...others } = pick(server.exports, (_, entry) => entry.default.startsWith('./dist/src/client/'))
   const exports = { '.': main, ...others }
   const { files, packages } = importedBy(pathsIn(exports))
-  const folder = mkdtempSync(join(tmpdir(), 'murmurdb-client-'))
-  try {
-    for (const file of [...files, 'dist/cjs/package.json', 'LICENSE']) cpSync(join(root, file), join(folder, file))
-    writeFileSync(join(folder, 'README.md'), README)
-    writeFileSync(join(folder, 'package.json'), `${JSON.stringify(manifestOf(exports, packages), null, 2)}\n`)
-    const words = ['pack', '--loglevel=warn', '--pack-destination', destination]
-    const npm = process.env.npm_execpath
-    const [command, ...argv] = npm?.endsWith('js') ? [process.execPath, npm, ...words] : ['npm', ...words]
-    return spawnSync(command, argv, { cwd: folder, stdio: 'inherit' }).status ?? 1
-  } finally {
-    rmSync(folder, { recursive: true })
-  }
+  using temporary = mkdtempDisposableSync(join(tmpdir(), 'murmurdb-client-'))
+  const folder = temporary.path
+  for (const file of [...files, 'dist/cjs/package.json', 'LICENSE']) cpSync(join(root, file), join(folder, file))
+  writeFileSync(join(folder, 'README.md'), README)
+  writeFileSync(join(folder, 'package.json'), `${JSON.stringify(manifestOf(exports, packages), null, 2)}\n`)
+  const words = ['pack', '--loglevel=warn', '--pack-destination', destination]
+  const npm = process.env.npm_execpath
+  const [command, ...argv] = npm?.endsWith('js') ? [process.execPath, npm, ...words] : ['npm', ...words]
+  return spawnSync(command, argv, { cwd: folder, stdio: 'inherit' }).status ?? 1
 }
 
 function manifestOf(exports, packages) {

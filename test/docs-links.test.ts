@@ -6,11 +6,10 @@ import assert from "node:assert/strict";
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { parseAllDocuments } from "yaml";
 import { manualPages, namesBelow } from "./names-below.js";
 
-const root = fileURLToPath(new URL("../../", import.meta.url));
+const root = join(import.meta.dirname, "../../");
 const PAGES = ["README.md", "CONTRIBUTING.md", "CHANGELOG.md", ...manualPages().map((name) => `docs/${name}`)];
 const textOf = (page: string) => readFileSync(join(root, page), "utf8");
 const FILES = ["src", "test", "bench"].flatMap((folder) =>

@@ -4,7 +4,7 @@
  * `node dist/test/pages.js` writes them again; pages.test.ts checks that they are up to date.
  */
 import { readFileSync, writeFileSync } from "node:fs";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { fileURLToPath } from "node:url";
 import { withBlock } from "../bench/shared/page-blocks.js";
 import { LIMITS } from "../src/core/config/limits.js";
 import { METRIC_GROUPS, type Metric } from "../src/machine/system/metrics.js";
@@ -124,7 +124,7 @@ function meaningOf({ help, labels }: Metric): string {
   return [help, ...explained.map(([label, values]) => `\`${label}\`: ${values}.`)].join(" ");
 }
 
-if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
+if (import.meta.main) {
   for (const page of Object.keys(TABLES))
     writeFileSync(fileURLToPath(new URL(page, ROOT)), renewed(page, pageText(page)));
 }

@@ -5,7 +5,6 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, test } from "node:test";
-import { fileURLToPath } from "node:url";
 
 const folder = mkdtempSync(join(tmpdir(), "murmur-phases-"));
 after(() => rmSync(folder, { recursive: true }));
@@ -14,7 +13,7 @@ let runs = 0;
 /** Runs the lines as .ci/run would. */
 function run(lines: string, file = join(folder, String(runs++))) {
   const script = `set -euo pipefail; source .ci/phases; trap 'print_phases || true' EXIT; ${lines}`;
-  const cwd = fileURLToPath(new URL("../../", import.meta.url));
+  const cwd = join(import.meta.dirname, "../../");
   return spawnSync("bash", ["-c", script], { cwd, env: { ...process.env, MURMUR_PHASES: file }, encoding: "utf8" });
 }
 

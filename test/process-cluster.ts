@@ -5,7 +5,6 @@
 import { writeFileSync } from "node:fs";
 import { type IncomingHttpHeaders, type IncomingMessage, request } from "node:http";
 import { dirname, join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { agentFor } from "../src/client/connection/runtime.js";
 import { isStartupReport } from "../src/testing/node-messages.js";
 import { Forked } from "../src/testing/processes.js";
@@ -15,7 +14,7 @@ import { eventually } from "./eventually.js";
 import { COMMAND_MS_MAX, PATIENT, type Pace, withPace } from "./patience.js";
 import { createCluster } from "./unstarted-cluster.js";
 
-export const MAIN_FILE: string = fileURLToPath(new URL("../src/cli/main.js", import.meta.url));
+export const MAIN_FILE: string = join(import.meta.dirname, "../src/cli/main.js");
 
 export interface Answer {
   readonly status: number;

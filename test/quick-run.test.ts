@@ -1,7 +1,8 @@
 /** A plain `npm test` keeps its budget, and never leaves out the tests of the store itself. */
+
 import assert from "node:assert/strict";
+import { join } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { namesBelow } from "./names-below.js";
 import { ESSENTIAL, leftOutText, quickFiles } from "./quick-run.js";
 
@@ -20,7 +21,7 @@ test("the run says what it has left out, and how to run that", () => {
 });
 
 test("no essential file has been lost by a move", () => {
-  const names = namesBelow(fileURLToPath(new URL("../../test", import.meta.url)));
+  const names = namesBelow(join(import.meta.dirname, "../../test"));
   const isFound = (start: string) => names.some((name) => name.startsWith(start) && name.endsWith(".test.ts"));
   assert.deepEqual(ESSENTIAL.filter(isFound), ESSENTIAL);
 });

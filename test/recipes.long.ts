@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { pathToFileURL } from "node:url";
 import { parse } from "yaml";
 import { type Cell, type MurmurClient, MurmurError } from "../src/client/client.js";
 import { isTransient } from "../src/client/requests/retry.js";
@@ -33,7 +33,7 @@ const KEPT_IDS_MAX = 100;
 type Functions = Awaited<ReturnType<typeof load>>;
 
 /** Inside the package, so that `murmurdb/…` is this checkout. */
-const folder = mkdtempSync(fileURLToPath(new URL("./recipes-", import.meta.url)));
+const folder = mkdtempSync(join(import.meta.dirname, "recipes-"));
 const programs = new Map<string, Functions>();
 let cluster: TestCluster;
 let db: MurmurClient;

@@ -5,8 +5,9 @@
  *
  *     node dist/test/released-names.js        before a release: writes the file anew
  */
+
 import { readFileSync, writeFileSync } from "node:fs";
-import { fileURLToPath } from "node:url";
+import { join } from "node:path";
 import type { Command } from "commander";
 import { z } from "zod";
 import { PARAMETERS } from "../src/api/parameters.js";
@@ -20,7 +21,7 @@ import { METRICS } from "../src/machine/system/metrics.js";
 import { openApi } from "../src/server/http/openapi.js";
 import * as testing from "../src/testing/start-cluster.js";
 
-const FILE = fileURLToPath(new URL("../../test/released-names.txt", import.meta.url));
+const FILE = join(import.meta.dirname, "../../test/released-names.txt");
 
 export function releasedNames(): string[] {
   return readFileSync(FILE, "utf8").trimEnd().split("\n");
@@ -73,7 +74,7 @@ function fieldsOf(json: unknown, path: string): string[] {
   });
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) {
+if (import.meta.main) {
   const all = new Set(presentNames());
   writeFileSync(FILE, `${[...all].sort().join("\n")}\n`);
 }

@@ -15,7 +15,6 @@ import { once } from "node:events";
 import { chmodSync, closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { constants, setPriority, tmpdir } from "node:os";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { namesBelow } from "./names-below.js";
 import { beginPhase } from "./phases.js";
 import { leftOutText, quickFiles } from "./quick-run.js";
@@ -93,7 +92,7 @@ const HAS_GROUPS = process.platform !== "win32";
  */
 const INSTALLING = /fresh-project|wine/;
 
-const root = fileURLToPath(new URL("../../", import.meta.url));
+const root = join(import.meta.dirname, "../../");
 const isLong = process.argv.includes("--long");
 const keepsGoing = process.argv.includes("--keep-going");
 const only = process.argv.slice(2).filter((word) => !word.startsWith("--"));

@@ -5,7 +5,6 @@ import { once } from "node:events";
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { extname, join } from "node:path";
 import { after, before, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { loadClusterFile } from "../src/cluster-file/cluster-file.js";
 import { type ClusterConfig, EXACT_BUCKET } from "../src/core/config/cluster.js";
@@ -16,7 +15,7 @@ import { MAIN_FILE as MAIN } from "./process-cluster.js";
 import { OF_PEERS, samples } from "./samples.js";
 
 /** Inside the package, so that `murmurdb/…` is this checkout. */
-const folder = fileURLToPath(new URL("./samples/", import.meta.url));
+const folder = join(import.meta.dirname, "samples/");
 /** The address at which samples expect the cluster of `npm start`. */
 const STARTED = "http://127.0.0.1:8101";
 /** The ports of the node that a sample starts itself. */
@@ -25,7 +24,7 @@ const OWN_PORTS = ["8201", "9201"];
 let cluster: TestCluster;
 
 /** The buckets of this repository's cluster.yaml. */
-const { buckets } = loadClusterFile(fileURLToPath(new URL("../../cluster.yaml", import.meta.url))) as ClusterConfig;
+const { buckets } = loadClusterFile(join(import.meta.dirname, "../../cluster.yaml")) as ClusterConfig;
 const typed = [...buckets]
   .filter(([name]) => name !== EXACT_BUCKET)
   .map(([name, { type }]) => [name, { type }] as const);

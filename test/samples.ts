@@ -5,10 +5,9 @@
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath, pathToFileURL } from "node:url";
 import { manualPages } from "./names-below.js";
 
-const ROOT = fileURLToPath(new URL("../../", import.meta.url));
+const ROOT = join(import.meta.dirname, "../../");
 const SAMPLE = /^<!-- sample: (\S+) -->\n```\w*\n(.*?)^```$/gms;
 
 /** All code blocks. */
@@ -44,7 +43,7 @@ export function samples(pages = OF_SAMPLES): Map<string, string> {
   return found;
 }
 
-if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
+if (import.meta.main) {
   const [folder, page] = process.argv.slice(2) as [string, string?];
   for (const [name, code] of samples(page === undefined ? undefined : [page])) writeFileSync(join(folder, name), code);
 }

@@ -8,12 +8,11 @@
 import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import type { ClusterOptions } from "../src/testing/options.js";
 import type { TestCluster } from "../src/testing/test-cluster.js";
 import { createCluster } from "./unstarted-cluster.js";
 
-const PRELOAD = fileURLToPath(new URL("./sync-faults-preload.js", import.meta.url));
+const PRELOAD = join(import.meta.dirname, "sync-faults-preload.js");
 
 /** A node of a test cluster, or a child process. */
 interface Process {

@@ -4,11 +4,10 @@ import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { LIMITS } from "../src/core/config/limits.js";
 import { namesBelow } from "./names-below.js";
 
-const root = fileURLToPath(new URL("../../", import.meta.url));
+const root = join(import.meta.dirname, "../../");
 
 function filesBelow(folder: string): string[] {
   return namesBelow(join(root, folder))

@@ -15,7 +15,6 @@ import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { parse } from "yaml";
 import { freePorts, releasePorts } from "../src/testing/processes.js";
@@ -33,7 +32,7 @@ const STEP = /^<!-- (\w+)(?:: (\S+))? -->\n```\w*\n(.*?)^```$/gms;
 /** A reader with a project and a cluster. */
 class Reader {
   /** Inside the package, so that `murmurdb/…` is this checkout. */
-  private readonly folder = mkdtempSync(fileURLToPath(new URL("./walkthrough-", import.meta.url)));
+  private readonly folder = mkdtempSync(join(import.meta.dirname, "walkthrough-"));
   private options: ClusterOptions = {};
   private cluster: TestCluster | undefined;
   private commands = "";

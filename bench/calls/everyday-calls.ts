@@ -2,7 +2,7 @@
  * Every everyday call at QUORUM, beside Cassandra and, on request, the last release. Cassandra answers a write before it is
  * on disk, so MurmurDB runs with `durability: os`.
  */
-import { fileURLToPath } from "node:url";
+import { join } from "node:path";
 import { startCassandra } from "../other-stores/cassandra.js";
 import type { LoadReport } from "../other-stores/load.js";
 import { NODES, type Store } from "../other-stores/store.js";
@@ -18,7 +18,7 @@ import { CALLS, type Call, CELLS, ELEMENTS, FIELDS, VALUE } from "./calls.js";
 import type { CallOrder } from "./load-child.js";
 import { BUCKETS } from "./stores.js";
 
-const GENERATOR = fileURLToPath(new URL("./load-child.js", import.meta.url));
+const GENERATOR = join(import.meta.dirname, "load-child.js");
 const IN_FLIGHT = 16;
 
 type Named = Store & { readonly name: string };

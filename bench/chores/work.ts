@@ -2,7 +2,6 @@
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { fileURLToPath } from "node:url";
 import type { HintsReport } from "../../src/api/reports/reports.js";
 import type { JobName, JobStatus } from "../../src/core/jobs/job.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
@@ -33,7 +32,7 @@ export const ORDERS_FILE = "orders.ndjson";
 /** The node that is killed or paused. */
 export const FAULTY_NODE = "n3";
 
-const WRITER = fileURLToPath(new URL("./writer.js", import.meta.url));
+const WRITER = join(import.meta.dirname, "writer.js");
 /** Both builds get the default of a background client. */
 const WRITER_TIMEOUT_MS = 10_000;
 const BATCH_BYTES_MAX = 2_000_000;

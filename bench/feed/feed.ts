@@ -49,7 +49,7 @@ export async function run({ quick, tiny, onProgress }: BenchOptions): Promise<Re
       onProgress?.(`round ${round} of ${rounds}`);
       const turn = async (name: string, work: () => Promise<unknown>) => {
         const measured = await measure(work);
-        if (round > 0) arms.set(name, [...(arms.get(name) ?? []), measured]);
+        if (round > 0) arms.getOrInsert(name, []).push(measured);
       };
       const perWrite = (into: number[], changes: number) => round > 0 && into.push(changes / keys - 1);
       await turn(WITHOUT, () => write(db.bucket("plain")));

@@ -2,8 +2,10 @@
  * `npm run figures -- [--measure] [SECTION…]` writes sections of docs/speed.md, with their pictures and their sentences
  * in the README, from bench/results/. With `--measure` it first runs the benches that have no result of this build.
  */
+
 import { spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { withBlock } from "../shared/page-blocks.js";
 import { collectRuns, isMachineBusy, REASONS, refusalsText } from "../shared/refusals.js";
@@ -13,7 +15,7 @@ import { SECTIONS, type Section } from "./tables.js";
 
 const ROOT = new URL("../../../", import.meta.url);
 const RESULTS = fileURLToPath(new URL("bench/results/", ROOT));
-const BENCH = fileURLToPath(new URL("../run.js", import.meta.url));
+const BENCH = join(import.meta.dirname, "../run.js");
 /** This word stands for all sections that the README quotes. */
 const README = "readme";
 /** `--block NAME` is another way to write `NAME`. */

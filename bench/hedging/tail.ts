@@ -100,5 +100,5 @@ function rowsOver(runs: readonly BenchResult[]): Row[] {
 /** The run with the median of the hedged p99.9. */
 function middleOf(runs: readonly BenchResult[]): BenchResult {
   const hedgedMs = (result: BenchResult) => Number(rowsOf(result)[1]?.["p99.9 ms"]);
-  return [...runs].sort((one, other) => hedgedMs(one) - hedgedMs(other))[runs.length >> 1] as BenchResult;
+  return runs.toSorted((one, other) => hedgedMs(one) - hedgedMs(other))[runs.length >> 1] as BenchResult;
 }

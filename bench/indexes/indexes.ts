@@ -1,6 +1,6 @@
 /** What secondary indexes cost: queries and writes beside Cassandra, and queries as the bucket grows. */
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { fileURLToPath } from "node:url";
 import type { IndexesReport } from "../../src/api/reports/index-reports.js";
 import { MurmurClient } from "../../src/client/client.js";
 import { JSON_TYPE } from "../../src/util/json-value.js";
@@ -21,7 +21,7 @@ interface Plan extends ComparisonPlan {
   readonly sizes: readonly [number, number];
 }
 
-const THIS_CHECKOUT = fileURLToPath(new URL("../../../", import.meta.url));
+const THIS_CHECKOUT = join(import.meta.dirname, "../../../");
 /** The bucket that `growingMurmur` fills. */
 const BUCKET = "values";
 const POLL_MS = 250;

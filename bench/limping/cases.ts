@@ -1,5 +1,5 @@
 /** The rows of the bench: each fault of one node, in each layout of a cluster. */
-import { fileURLToPath } from "node:url";
+import { join } from "node:path";
 import type { ClusterOptions } from "../../src/testing/start-cluster.js";
 import type { TestNode } from "../../src/testing/test-node.js";
 import { hangSyncs, slowSyncs, withSyncFaults } from "../../test/sync-faults.js";
@@ -59,6 +59,6 @@ export const CASES: readonly Case[] = LAYOUTS.flatMap((layout) =>
 
 /** The variables with which the faulty node must be launched. */
 export function variablesForFaults(): Record<string, string> {
-  const preload = fileURLToPath(new URL("late-sockets.js", import.meta.url));
+  const preload = join(import.meta.dirname, "late-sockets.js");
   return withSyncFaults({ NODE_OPTIONS: `--require=${JSON.stringify(preload)}`, MURMUR_LATE_MS: String(LATE_MS) });
 }

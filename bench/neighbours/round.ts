@@ -1,5 +1,5 @@
 /** One round of one build in one layout: a new cluster serves a light caller beside each heavy load in turn. */
-import { fileURLToPath } from "node:url";
+import { join } from "node:path";
 import { type LoadPlan, SLOT_MS } from "../../src/testing/load/plan.js";
 import type * as loads from "../../src/testing/load/process.js";
 import type { LoadReport } from "../../src/testing/load/report.js";
@@ -38,7 +38,7 @@ const FILL_TIMEOUT_MS = 30_000;
 const LIGHT_KEYS = 2000;
 const LIGHT_VALUE_BYTES = 100;
 const WARM_UP_IN_FLIGHT = 8;
-const HEAVY_CHILD = fileURLToPath(new URL("./heavy-child.js", import.meta.url));
+const HEAVY_CHILD = join(import.meta.dirname, "heavy-child.js");
 
 export function runRound(
   build: Build,

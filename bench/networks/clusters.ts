@@ -1,6 +1,7 @@
 /** The cluster of one build in one layout. Its start costs as much CPU time as a round, so conditions share it. */
+
 import { readFileSync, writeFileSync } from "node:fs";
-import { fileURLToPath } from "node:url";
+import { join } from "node:path";
 import type * as murmurdb from "../../src/index.js";
 import type * as testCluster from "../../src/testing/test-cluster.js";
 import type { Launch, TestNode } from "../../src/testing/test-node.js";
@@ -17,7 +18,7 @@ export interface RunningBuild {
   readonly cluster: testCluster.TestCluster;
 }
 
-const PROMPT_NAMES = fileURLToPath(new URL("prompt-names.js", import.meta.url));
+const PROMPT_NAMES = join(import.meta.dirname, "prompt-names.js");
 const START_MS_MAX = 120_000;
 /** With few partitions, idle nodes leave more CPU time to the calls. */
 const PARTITIONS = 8;

@@ -1,7 +1,8 @@
 /** One round of one condition. As many builds run at the same time as the cores allow, so they meet the same stalls. */
+
 import { availableParallelism } from "node:os";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { fileURLToPath } from "node:url";
 import { added, idlePercentOf, machineTime } from "../../src/testing/load/machine-time.js";
 import { releaseSyncs, slowSyncs } from "../../test/sync-faults.js";
 import type { Build } from "../release/builds.js";
@@ -25,7 +26,7 @@ export interface Sample {
   readonly idlePercent: number;
 }
 
-const APPLICATION = fileURLToPath(new URL("application.js", import.meta.url));
+const APPLICATION = join(import.meta.dirname, "application.js");
 
 export async function runRound(builds: readonly RunningBuild[], condition: Condition, plan: Plan): Promise<Sample[]> {
   const atOnce = Math.max(1, Math.floor(availableParallelism() / (condition.cores ?? 1)));

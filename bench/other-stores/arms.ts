@@ -1,5 +1,5 @@
 /** The arms of a running store: its load generator, filled and warmed up, with one load for each of its rows. */
-import { fileURLToPath } from "node:url";
+import { join } from "node:path";
 import { ClientProcess } from "../shared/client-process.js";
 import type { Keep } from "../shared/closing.js";
 import type { Arm, Rounds, Warming } from "../shared/rounds.js";
@@ -24,7 +24,7 @@ export interface Running extends Store {
 
 export const VALUE_BYTES = 100;
 const WARMING_IN_FLIGHT = 64;
-const GENERATOR = fileURLToPath(new URL("./load-child.js", import.meta.url));
+const GENERATOR = join(import.meta.dirname, "load-child.js");
 
 export interface FilledStore {
   readonly arms: Arm[];

@@ -43,7 +43,7 @@ export async function profiled<Result>(bench: () => Promise<Result>): Promise<{ 
   profiling = present;
   try {
     const result = await bench();
-    const turns = present.turns.filter(({ used }) => [...used.keys()].some((pid) => present.profiles.has(pid)));
+    const turns = present.turns.filter(({ used }) => used.keys().some((pid) => present.profiles.has(pid)));
     const labels = new Set(turns.filter(({ requests }) => requests > 0).map(({ label }) => label));
     const turnsOf = (label: string) => turns.filter((turn) => turn.label === label);
     return { result, tables: [...labels].flatMap((label) => tablesOf(label, turnsOf(label), present.profiles)) };
@@ -71,7 +71,7 @@ export function beginTurn(label: string, pids: Pids): (requests: number) => numb
       ]),
     );
     profiling?.turns.push({ label, requests, used, fromMicros, toMicros: nowMicros() });
-    const micros = [...used.values()].reduce((sum, { all }) => sum + all, 0);
+    const micros = used.values().reduce((sum, { all }) => sum + all, 0);
     return Number.isNaN(micros) ? undefined : micros;
   };
 }

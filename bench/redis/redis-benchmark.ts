@@ -68,7 +68,7 @@ export async function run({ quick, tiny, onProgress: say = () => {} }: BenchOpti
     const arms = armsOf();
     for (let round = 1; round <= rounds; round++) {
       say(`round ${round} of ${rounds}`);
-      for (const arm of round % 2 === 0 ? [...arms].reverse() : arms) await measure(arm);
+      for (const arm of round % 2 === 0 ? arms.toReversed() : arms) await measure(arm);
     }
     return resultOf(arms, [
       `redis-benchmark -r ${KEYS} -c ${CONNECTIONS}; ${rounds} alternating rounds; median (least - most). µs: CPU time of all servers for a command.`,

@@ -3,7 +3,7 @@
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { pathToFileURL } from "node:url";
 import type * as client from "../../src/client/client.js";
 import { packageOf, RELEASES, type Release, reasonToSkip } from "../../test/cluster/upgrade/releases.js";
 import { Missing } from "../other-stores/store.js";
@@ -14,7 +14,7 @@ export interface Build {
   readonly folder: string;
 }
 
-export const THIS_BUILD: Build = { name: "this build", folder: fileURLToPath(new URL("../../../", import.meta.url)) };
+export const THIS_BUILD: Build = { name: "this build", folder: join(import.meta.dirname, "../../../") };
 
 /** This build comes first. */
 export function builds(): readonly [Build, Build] {

@@ -4,7 +4,7 @@
  * A client asks the first owner of a key for its write and for its read, so alone it hardly ever reads stale. That happens
  * when a user's requests reach different nodes, as they do here behind a load balancer.
  */
-import { fileURLToPath } from "node:url";
+import { join } from "node:path";
 import type { MurmurClientOptions } from "../../src/client/client.js";
 import type { ClusterOptions } from "../../src/testing/start-cluster.js";
 import { ClientProcess } from "../shared/client-process.js";
@@ -16,7 +16,7 @@ import { type Arm, failureNotesOf, type Round, Rounds } from "../shared/rounds.j
 import { spreadOf } from "../shared/spread.js";
 import type { Order, Report, Way, Work } from "./client-child.js";
 
-const CLIENT_FILE = fileURLToPath(new URL("./client-child.js", import.meta.url));
+const CLIENT_FILE = join(import.meta.dirname, "client-child.js");
 const LAG_MS = 20;
 const DISTANCE_MS = 40;
 const USERS = 250;

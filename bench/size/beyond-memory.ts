@@ -6,10 +6,11 @@
  * them (growing-store.ts), and the second gets its own by the measured refill. The first counts as a restored one, so it
  * pushes its rows one by one. From a ready peer they would be fetched in pages.
  */
+
 import { execFile } from "node:child_process";
 import { mkdirSync, rmSync, statfsSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { fileURLToPath } from "node:url";
+import { join } from "node:path";
 import { promisify } from "node:util";
 import { MurmurClient } from "../../src/client/client.js";
 import { writeStore } from "../../src/machine/storage/open.js";
@@ -59,7 +60,7 @@ const IN_FLIGHT = 64;
 /** What a key takes in two stores and a backup. */
 const DISK_BYTES_PER_KEY = 3 * 1500;
 const AT_REST = { cores: 0.1, lookMs: 1000, mostMs: 3_600_000 };
-const GENERATOR = fileURLToPath(new URL("./load-child.js", import.meta.url));
+const GENERATOR = join(import.meta.dirname, "load-child.js");
 
 export async function run({ quick, tiny, onProgress: say = () => {}, onStep }: BenchOptions): Promise<Result> {
   if (!canEvict()) throw new Missing("it needs the dd of GNU, to drop files from the page cache");

@@ -55,10 +55,7 @@ export async function measureOwnBackup(keep: Keep, cluster: TestCluster, plan: P
   for (let round = 1; round <= rounds; round++) {
     onProgress(`a node backs itself up, round ${round} of ${rounds}`);
     without.push(await loadFor(isBrief ? BRIEF_TURN_MS : TURN_MS));
-    let onBegun = () => {};
-    const begun = new Promise<void>((resolve) => {
-      onBegun = resolve;
-    });
+    const { promise: begun, resolve: onBegun } = Promise.withResolvers<void>();
     const copied = begun.then(() => copyFirstNode(keep, cluster)).finally(() => load.stop());
     const [report] = await Promise.all([loadFor(COPY_MS_MAX, onBegun), copied]);
     during.push(report);

@@ -2,12 +2,11 @@
 import { spawnSync } from "node:child_process";
 import { closeSync, fdatasyncSync, fstatSync, openSync, readdirSync, readSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import type { Closable } from "../shared/closing.js";
 
 /** Only the dd of GNU can drop single files from the cache. That needs no root, and leaves other programs alone. */
 export function canEvict(): boolean {
-  return drop(fileURLToPath(import.meta.url));
+  return drop(import.meta.filename);
 }
 
 export function evict(folders: readonly string[]): void {

@@ -3,7 +3,7 @@
  * random keys, first with their files in the page cache and then without.
  */
 
-import { fileURLToPath } from "node:url";
+import { join } from "node:path";
 import type { LoadReport } from "../other-stores/load.js";
 import { NODES } from "../other-stores/store.js";
 import { beginTurn } from "../profile/profile.js";
@@ -52,7 +52,7 @@ interface Step {
 type Case = (typeof CASES)[number];
 type Say = (text: string) => void;
 
-const GENERATOR = fileURLToPath(new URL("./load-child.js", import.meta.url));
+const GENERATOR = join(import.meta.dirname, "load-child.js");
 const CASES = [
   { name: "warm-read", request: "read", isCold: false },
   { name: "warm-write", request: "write", isCold: false },

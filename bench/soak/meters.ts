@@ -41,7 +41,7 @@ export function meters({ db, checks, random }: LoadParts): Load {
     },
     sweep() {
       for (const second of bySecond.keys()) if (second + LIFE_SECONDS <= now()) bySecond.delete(second);
-      return { meters: [...bySecond.values()].reduce((sum, { keys }) => sum + keys.size, 0) };
+      return { meters: bySecond.values().reduce((sum, { keys }) => sum + keys.size, 0) };
     },
     audit: () => forAll(names, (name) => read(name, now() - CHECK_SECONDS + 1)),
   };

@@ -14,8 +14,7 @@ export class Checks {
 
   /** `fault` is undefined if the check has passed. */
   note(subject: string, fault: string | undefined): void {
-    const count = this.counts.get(subject) ?? { made: 0, failed: 0 };
-    this.counts.set(subject, count);
+    const count = this.counts.getOrInsertComputed(subject, () => ({ made: 0, failed: 0 }));
     count.made++;
     if (fault === undefined) return;
     count.failed++;
@@ -162,9 +161,7 @@ export class Registers {
   }
 
   private historyOf(key: string): History {
-    const history = this.histories.get(key) ?? { possible: [ABSENT], reads: [] };
-    this.histories.set(key, history);
-    return history;
+    return this.histories.getOrInsertComputed(key, () => ({ possible: [ABSENT], reads: [] }));
   }
 }
 
@@ -201,9 +198,7 @@ export class Counts {
   }
 
   private boundsOf(key: string): { least: number; most: number } {
-    const bounds = this.bounds.get(key) ?? { least: 0, most: 0 };
-    this.bounds.set(key, bounds);
-    return bounds;
+    return this.bounds.getOrInsertComputed(key, () => ({ least: 0, most: 0 }));
   }
 }
 

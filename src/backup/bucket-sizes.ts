@@ -40,10 +40,9 @@ function sizesOf(reader: Connection, source: string): BucketSize[] {
   const sizes = new Map<string, { bucket: string; rows: number; bytes: number }>();
   for (const [key, valueBytes] of rows.raw().iterate(ALL_RECORDS.from, ALL_RECORDS.to)) {
     const bucket = bucketIn(key);
-    const size = sizes.get(bucket) ?? { bucket, rows: 0, bytes: 0 };
+    const size = sizes.getOrInsertComputed(bucket, () => ({ bucket, rows: 0, bytes: 0 }));
     size.rows++;
     size.bytes += key.length + valueBytes;
-    sizes.set(bucket, size);
   }
   return [...sizes.values()].sort((a, b) => (a.bucket < b.bucket ? -1 : 1));
 }

@@ -92,13 +92,16 @@ export function onStopSignals(
 }
 
 /** Pauses that Ctrl-C ends early. */
-export class Waits {
-  /** Removes the signal handlers. */
-  readonly end: () => void;
+export class Waits implements Disposable {
+  private readonly offSignals: () => void;
   private readonly stopping = new AbortController();
 
   constructor(onSecond: () => void) {
-    this.end = onStopSignals(() => this.stopping.abort(), onSecond);
+    this.offSignals = onStopSignals(() => this.stopping.abort(), onSecond);
+  }
+
+  [Symbol.dispose](): void {
+    this.offSignals();
   }
 
   /** Resolves to false when Ctrl-C came during the wait, or before it. */

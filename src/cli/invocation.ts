@@ -45,9 +45,5 @@ export function within<Result>(own: Invocation, work: () => Result): Result {
 /** State that each run has for itself, in place of a variable of a module. */
 export function perInvocation<State>(create: () => State): () => State {
   const states = new WeakMap<Invocation, State>();
-  return () => {
-    const own = invocation();
-    if (!states.has(own)) states.set(own, create());
-    return states.get(own) as State;
-  };
+  return () => states.getOrInsertComputed(invocation(), () => create());
 }

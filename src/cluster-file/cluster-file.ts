@@ -121,7 +121,7 @@ class YamlFile {
       this.mistakes.length = 0;
       this.refuseAt(slip.offset, "YAML", slip.sentence);
     }
-    return [...this.mistakes].sort((a, b) => a.line - b.line || a.column - b.column);
+    return this.mistakes.toSorted((a, b) => a.line - b.line || a.column - b.column);
   }
 
   private refuseAt(offset: number, key: string, sentence: string): void {

@@ -5,10 +5,8 @@
  * can stop nodes, cut their connections and slow them down. `stop` removes everything; if a test forgets it or is
  * killed, this happens by itself.
  */
-import { dirname } from "node:path";
-import { fileURLToPath } from "node:url";
 import { locateProcessFiles } from "./processes.js";
 
 export * from "./start.js";
 
-locateProcessFiles(dirname(fileURLToPath(import.meta.url)));
+locateProcessFiles(import.meta.dirname);

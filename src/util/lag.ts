@@ -29,7 +29,7 @@ export function lags(ms: number, groupMs: readonly number[]): boolean {
 }
 
 export function lowerMedian(values: readonly number[]): number | undefined {
-  return [...values].sort((a, b) => a - b)[(values.length - 1) >> 1];
+  return values.toSorted((a, b) => a - b)[(values.length - 1) >> 1];
 }
 
 /**

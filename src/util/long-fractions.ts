@@ -36,7 +36,7 @@ export class LongFractions {
 
   /** Notes a value before the function can change it. `value` is what the function gets for `json`. */
   onRead(json: string, value: unknown, key = ""): void {
-    this.sources.set(key, [...(this.sources.get(key) ?? []), json]);
+    this.sources.getOrInsert(key, []).push(json);
     this.isCompared = false;
     if (!mayBeRounded(json)) return;
     const short = new Set<number>();
@@ -65,7 +65,7 @@ export class LongFractions {
     for (const holder of holders) {
       for (const [name, member] of Object.entries(holder)) {
         if (isHolder(member)) holders.push(member);
-        else if (doubles.has(member)) this.fields.set(holder, (this.fields.get(holder) ?? new Map()).set(name, member));
+        else if (doubles.has(member)) this.fields.getOrInsertComputed(holder, () => new Map()).set(name, member);
       }
     }
   }

@@ -1,9 +1,10 @@
 /** What all benches are made of: tables, pictures, closing. */
+
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { BENCHES } from "../../bench/benches.js";
 import { barChart } from "../../bench/shared/bar-chart.js";
 import { closeAll, closingAfter, temporaryFolder } from "../../bench/shared/closing.js";
@@ -124,7 +125,7 @@ test("whoever closes all waits for what is being closed, and nothing is closed t
   assert.deepEqual(closed, ["slow", "all"]);
 });
 
-const RUN = fileURLToPath(new URL("../../bench/run.js", import.meta.url));
+const RUN = join(import.meta.dirname, "../../bench/run.js");
 
 test("without a name, and for an unknown one, the benches are listed with what they measure", () => {
   const run = (...words: string[]) => spawnSync(process.execPath, [RUN, ...words], { encoding: "utf8" });

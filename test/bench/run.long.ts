@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { profiled } from "../../bench/profile/profile.js";
 import { CONNECTIONS } from "../../bench/redis/redis-benchmark.js";
 import { lastRelease } from "../../bench/release/builds.js";
@@ -16,7 +16,7 @@ import { DEFAULT_LIMITS } from "../../src/core/config/limits.js";
 import { eventually } from "../eventually.js";
 import { assertRuns, makeBenchesPatient, REDIS } from "./shape.js";
 
-const RUN = fileURLToPath(new URL("../../bench/run.js", import.meta.url));
+const RUN = join(import.meta.dirname, "../../bench/run.js");
 const skip = spawnSync("redis-benchmark", ["--version"]).status === 0 ? false : "redis-benchmark is not installed";
 
 makeBenchesPatient();

@@ -5,12 +5,12 @@
  * `npm test`, the tests of the packed package, and long tests with --unbundled load the modules as users do.
  */
 import { readFileSync } from "node:fs";
-import { join } from "node:path";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { dirname, join } from "node:path";
+import { pathToFileURL } from "node:url";
 import { type BuildOptions, build, type PluginBuild } from "esbuild";
 import { PROGRAMS } from "./programs.js";
 
-const PRELOAD = fileURLToPath(new URL("preload.js", import.meta.url));
+const PRELOAD = join(import.meta.dirname, "preload.js");
 
 /**
  * Writes the bundles into the folder. Returns the flag with which Node.js runs them in place of their programs. `changed`
@@ -59,5 +59,7 @@ function asScript(file: string, text = readFileSync(file, "utf8")): string {
   if (file === PROGRAMS.command) code = code.replace(/^#![^\n]*(.*\nimport [^\n]*)(.*)$/s, "$1\n(async () => {$2})();");
   return code
     .replaceAll('createRequire(import.meta.url)("axios")', 'require("axios")')
+    .replaceAll("import.meta.dirname", JSON.stringify(dirname(file)))
+    .replaceAll("import.meta.filename", JSON.stringify(file))
     .replaceAll("import.meta.url", JSON.stringify(pathToFileURL(file)));
 }

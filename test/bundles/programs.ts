@@ -1,7 +1,8 @@
 /** The programs that the long tests start most often, by the names of their bundles. */
-import { fileURLToPath } from "node:url";
+
+import { join } from "node:path";
 
 export const PROGRAMS = {
-  command: fileURLToPath(new URL("../../src/cli/main.js", import.meta.url)),
-  "test-node": fileURLToPath(new URL("../../src/testing/node-process.js", import.meta.url)),
+  command: join(import.meta.dirname, "../../src/cli/main.js"),
+  "test-node": join(import.meta.dirname, "../../src/testing/node-process.js"),
 };

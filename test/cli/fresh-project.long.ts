@@ -9,11 +9,10 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync,
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { freePorts } from "../../src/testing/processes.js";
 import { eventually } from "../eventually.js";
 
-const checkout = fileURLToPath(new URL("../../../", import.meta.url));
+const checkout = join(import.meta.dirname, "../../../");
 const folder = realpathSync(mkdtempSync(join(tmpdir(), "murmur-fresh-")));
 const project = join(folder, "shop");
 const modules = join(project, "node_modules");

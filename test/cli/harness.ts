@@ -10,7 +10,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { PassThrough } from "node:stream";
 import { buffer } from "node:stream/consumers";
-import { fileURLToPath } from "node:url";
 import { within } from "../../src/cli/invocation.js";
 import { run } from "../../src/cli/program.js";
 import { type Asked, FakeServer, type Kept, reply } from "../fake-server.js";
@@ -18,7 +17,7 @@ import { PATIENT, type Pace, withPace } from "../patience.js";
 
 export { type Asked, reply };
 
-export const MAIN: string = fileURLToPath(new URL("../../src/cli/main.js", import.meta.url));
+export const MAIN: string = join(import.meta.dirname, "../../src/cli/main.js");
 
 export interface Ran {
   readonly code: number | null;

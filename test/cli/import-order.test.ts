@@ -134,7 +134,7 @@ async function counting(context: TestContext) {
     "--node",
     node.url,
   ];
-  const total = () => [...amounts.values()].reduce((sum, amount) => sum + amount, 0);
+  const total = () => amounts.values().reduce((sum, amount) => sum + amount, 0);
   return { checkpointFile: `${file}.murmur-import`, words, batches, scene, total };
 }
 

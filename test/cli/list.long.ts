@@ -150,7 +150,7 @@ test("the printed keys of a real cluster are valid input for get", async () => {
     await Promise.all(names.map((name) => cluster.put("n1", "b", name, "value")));
     const listed = await cluster.command(["keys", "b"]);
     const lines = listed.out.trim().split("\n");
-    assert.deepEqual(lines.map(textOfLine).sort(), [...names].sort());
+    assert.deepEqual(lines.map(textOfLine).sort(), names.toSorted());
     const got = await cluster.command(["get", "b", "absent", "-", "--hedge", "p95"], listed.out);
     assert.equal(got.out, lines.map((line) => `${line}\tvalue\n`).join(""));
     assert.equal(got.code, 3);

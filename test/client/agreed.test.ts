@@ -293,10 +293,7 @@ test("update keeps the content type while the value stays of its kind", async ()
 
 test("close ends the calls at once, and gives a leader's lock back when its task has ended", async () => {
   const jobs = db.bucket("jobs");
-  let onLeading = () => {};
-  const isLeading = new Promise<void>((resolve) => {
-    onLeading = resolve;
-  });
+  const { promise: isLeading, resolve: onLeading } = Promise.withResolvers<void>();
   const leading = jobs.lead("leader", { ttl: "1h" }, async ({ signal }) => {
     onLeading();
     await once(signal, "abort");

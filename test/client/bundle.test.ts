@@ -3,9 +3,8 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 
-const CLIENT = fileURLToPath(new URL("../../src/client/client.js", import.meta.url));
+const CLIENT = join(import.meta.dirname, "../../src/client/client.js");
 const IMPORT = /^(?:import|export|\}) .*\bfrom "(.+)";$|\bimport\("(.+?)"\)/gm;
 /** What bundlers do not follow, or what has another meaning in a CommonJS bundle. */
 const UNSEEN = /\bcreateRequire\b|\bimport\.meta\b|\brequire\(|\bimport\((?!")/;

@@ -4,11 +4,11 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { ProcessCluster, TYPED_BUCKETS } from "../process-cluster.js";
 
 const HEAD = `
 import { MurmurClient, SiblingsError, TimeoutError } from "murmurdb/client";
+
 const db = new MurmurClient({ nodes: ["http://127.0.0.1:8101"] });
 const users = db.bucket("users");
 await users.put("ada", { name: "Ada" });
@@ -18,7 +18,7 @@ console.log(value?.name);
 
 const AGREED_BUCKETS = ["  jobs: { type: register, writes: agreed }", "  locks: { type: register, writes: agreed }"];
 
-const root = fileURLToPath(new URL("../../../", import.meta.url));
+const root = join(import.meta.dirname, "../../../");
 
 /** Without the types of Node.js or of a browser, because the client must not need them. */
 const COMPILER_OPTIONS = {

@@ -1,12 +1,13 @@
 /** A script that uses the client ends by itself when its work is done, without `close`. */
+
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { CONTEXT, FakeCluster, reply } from "./fake-cluster.js";
 
-const CLIENT = fileURLToPath(new URL("../../src/client/client.js", import.meta.url));
+const CLIENT = join(import.meta.dirname, "../../src/client/client.js");
 /** Far longer than the script may take. */
 const KILL_MS = 20_000;
 

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { getEventListeners, once } from "node:events";
+import { join } from "node:path";
 import { Readable } from "node:stream";
 import { after, before, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { type Bucket, MurmurClient, type WatchedChange } from "../../src/client/client.js";
 import { REAL_WORLD } from "../../src/client/time/world.js";
 import { eventually } from "../eventually.js";
@@ -12,7 +12,7 @@ import { type OneNode, startOneNode } from "../one-node.js";
 import { SimWorld } from "./sim-world.js";
 
 const READERS_MAX = 70;
-const MERGE = fileURLToPath(new URL("../../../examples/cart-merge.js", import.meta.url));
+const MERGE = join(import.meta.dirname, "../../../examples/cart-merge.js");
 
 let node: OneNode;
 before(async () => {

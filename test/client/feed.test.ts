@@ -6,7 +6,6 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { type Bucket, type Change, type ChangesOptions, MurmurClient } from "../../src/client/client.js";
 import { Pool } from "../../src/client/connection/pool.js";
@@ -361,7 +360,7 @@ test("murmur changes prints values as they are stored, and goes on from its curs
 
 test("examples/search.js keeps its index in step from one run to the next", async () => {
   const articles = node.db.bucket("articles");
-  const program = fileURLToPath(new URL("../../../examples/search.js", import.meta.url));
+  const program = join(import.meta.dirname, "../../../examples/search.js");
   const cwd = temporaryFolder();
   const search = async (query: string) =>
     (await promisify(execFile)(process.execPath, [program, node.url, query], { cwd })).stdout;

@@ -1,12 +1,13 @@
 /** The client's tests again, with nodes that take requests in frames: both ways must give the same. */
+
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { join } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { namesBelow } from "../names-below.js";
 
-const RUN = fileURLToPath(new URL("../run.js", import.meta.url));
+const RUN = join(import.meta.dirname, "../run.js");
 /**
  * These tests use neither the fake cluster nor a real node, so a second run would do the same as the first. The tests
  * with real nodes do run again: they share a process with frame-gateway.ts, which makes all clients begin with frames.

@@ -1,14 +1,14 @@
 /** The client and the command in a program whose node:http is wrapped, with a real node in this process. */
 
 import { execFile } from "node:child_process";
+import { join } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { writeTokens } from "../../src/testing/tokens.js";
 import { temporaryFolder } from "../cli/harness.js";
 import { startOneNode } from "../one-node.js";
 
-const PROGRAM = fileURLToPath(new URL("./instrumented-program.js", import.meta.url));
+const PROGRAM = join(import.meta.dirname, "instrumented-program.js");
 
 test("conditions, types, tokens and traces are right under OpenTelemetry's HTTP instrumentation", async (context) => {
   const { file, tokens } = writeTokens(temporaryFolder(), { program: ["admin"] });

@@ -1,8 +1,9 @@
 /** Locks of real processes, and examples/outbox.js, on real nodes. */
+
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
+import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { type Bucket, MurmurClient } from "../../src/client/client.js";
 import { hasField } from "../../src/machine/system/own-messages.js";
@@ -13,7 +14,7 @@ import { PATIENCE_MS } from "../patience.js";
 import { ProcessCluster } from "../process-cluster.js";
 import type { HolderReport } from "./lock-holder.js";
 
-const HOLDER = fileURLToPath(new URL("./lock-holder.js", import.meta.url));
+const HOLDER = join(import.meta.dirname, "lock-holder.js");
 const { Outbox, applyOnce } = await import(new URL("../../../examples/outbox.js", import.meta.url).href);
 const AGREED = ["locks", "jobs", "orders", "stock"].map((name) => `  ${name}: { type: register, writes: agreed }`);
 
@@ -75,7 +76,7 @@ test("of many leaders at once there is one, and all others follow", async () => 
 });
 
 test("the example of the outbox runs, and counts each sale once", async () => {
-  const root = fileURLToPath(new URL("../../../", import.meta.url));
+  const root = join(import.meta.dirname, "../../../");
   for (const count of [2, 4]) {
     const ran = await promisify(execFile)(process.execPath, [`${root}examples/shop.js`, cluster.url("n1")]);
     assert.equal(ran.stdout, `ordered: ${count}, sold: ${count}\n`);

@@ -22,7 +22,7 @@ class Resolver {
   private readonly running = new Map<string, OnResult[]>();
   private readonly lookups = new NameLookups((host, _options, onResult) => {
     this.started.push(host);
-    this.running.set(host, [...(this.running.get(host) ?? []), onResult]);
+    this.running.getOrInsert(host, []).push(onResult);
   }, this.world);
 
   connect(hosts: string, isWaiting = () => true): void {

@@ -8,7 +8,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, type TestContext, test } from "node:test";
 import { createServer as createTlsServer } from "node:tls";
-import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { newAuthority, newNodeCertificate } from "../../src/cli/setup/certificates.js";
 import { makeAuthority, makeCertificate } from "../certificates.js";
@@ -25,7 +24,7 @@ const RUNTIMES: Readonly<Record<string, readonly [file: string, ...words: string
   "Deno 2.7": [installed("deno-2.7/deno"), ...DENO_WORDS],
   "Deno 2.9": [installed("deno-2.9/deno"), ...DENO_WORDS],
 };
-const PROGRAM = fileURLToPath(new URL("./runtime-program.js", import.meta.url));
+const PROGRAM = join(import.meta.dirname, "runtime-program.js");
 /** The first byte of a TLS handshake. */
 const HANDSHAKE = 0x16;
 

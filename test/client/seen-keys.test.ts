@@ -108,7 +108,7 @@ test("whatever the order in which calls end and keys are evicted, a call sends a
       const answer = (sent === ALL_REPLICAS ? earlier : [sent]).reduce<Seen>(joinSeen, own) as Context;
       open.push(() => {
         call.onResponse(seenText(answer));
-        answered.set(key, [...(answered.get(key) ?? []), answer]);
+        answered.getOrInsert(key, []).push(answer);
       });
     }
   });

@@ -1,10 +1,11 @@
 /** Compiles the programs of programs/ against the declarations of the package, as a user's project would. */
+
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
+import { join } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 
-const cwd = fileURLToPath(new URL("../../../", import.meta.url));
+const cwd = join(import.meta.dirname, "../../../");
 
 function compile(flags: string, ...programs: string[]): void {
   const words = `--ignoreConfig --noEmit --skipLibCheck --module nodenext --target esnext ${flags}`.split(" ");

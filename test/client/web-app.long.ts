@@ -1,9 +1,10 @@
 /** examples/web-app.js as a process, with busy browsers, on real nodes that restart and die. */
+
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
+import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { MurmurClient } from "../../src/client/client.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
 import { murmur } from "../cli/harness.js";
@@ -11,7 +12,7 @@ import { eventually, thinkTime } from "../eventually.js";
 import { DETECTS_FAILURES_SLOWLY, PATIENCE_MS } from "../patience.js";
 import { startCluster } from "../patient-cluster.js";
 
-const PROGRAM = fileURLToPath(new URL("../../../examples/web-app.js", import.meta.url));
+const PROGRAM = join(import.meta.dirname, "../../../examples/web-app.js");
 /** What nginx allows by default: for all headers of a response, and for one header of a request. */
 const RESPONSE_HEAD_BYTES_MAX = 4096;
 const REQUEST_LINE_BYTES_MAX = 8192;

@@ -6,7 +6,6 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { homedir, tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { loadClusterFile, mistakeLine, parseClusterFile } from "../../src/cluster-file/cluster-file.js";
 import { type ClusterConfig, DEFAULT_HEDGE, type NodeConfig } from "../../src/core/config/cluster.js";
 import { parseHedgePolicy } from "../../src/core/config/hedge-policy.js";
@@ -403,7 +402,7 @@ test("anchors and aliases repeat a part of the file", () => {
 });
 
 test("the cluster.yaml of this repository is valid", () => {
-  const config = loadClusterFile(fileURLToPath(new URL("../../../cluster.yaml", import.meta.url))) as ClusterConfig;
+  const config = loadClusterFile(join(import.meta.dirname, "../../../cluster.yaml")) as ClusterConfig;
   assert.deepEqual([config.cluster, config.nodes.length, config.partitions], ["murmur-demo", 5, 1024]);
   assert.equal(new Set(config.nodes.map(({ rack }) => rack)).size, 5);
 });

@@ -141,7 +141,7 @@ test("when all owners of a key have lost their disks, only the operator can say 
       for (const key of keys) answers.set(key, await cluster.get("n4", "jobs", key));
       return answers;
     },
-    (answers) => [...answers.values()].every(({ status, body }) => status === 200 || codeOf(body) === "data-lost"),
+    (answers) => answers.values().every(({ status, body }) => status === 200 || codeOf(body) === "data-lost"),
   );
   const lost = keys.filter((key) => found.get(key)?.status === 503);
   assert.ok(lost.length > 1 && lost.length < KEYS, `${lost.length} are lost`);

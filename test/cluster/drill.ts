@@ -15,7 +15,6 @@ import { once } from "node:events";
 import { createWriteStream } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import { pathToFileURL } from "node:url";
 import type { IndexesReport } from "../../src/api/reports/index-reports.js";
 import { type FindOptions, MurmurClient } from "../../src/client/client.js";
 import { eventually } from "../eventually.js";
@@ -175,7 +174,7 @@ async function findAll({ cluster, say }: Step, cities: readonly City[]): Promise
   }
 }
 
-if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
+if (import.meta.main) {
   const startedMs = performance.now();
   const say = (sentence: string) => {
     const seconds = ((performance.now() - startedMs) / 1000).toFixed(1);

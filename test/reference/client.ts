@@ -207,7 +207,7 @@ class ClientPage {
       const home = this.homes.get(row.join()) ?? methodThatExplains(comment) ?? heading;
       this.homes.set(row.join(), home);
       if (home === heading || comment === "") rows.push(row);
-      else known.set(home, [...(known.get(home) ?? []), name]);
+      else known.getOrInsert(home, []).push(name);
     }
     const others = [...known].map(
       ([home, names]) => `${codeList(names)} (${linkTo(home, home === COMMON ? "common" : home)})`,

@@ -1,18 +1,17 @@
 /** architecture.md names the functions that run for a get, a put and a transaction. A cluster in this process shows it. */
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempDisposableSync, readFileSync, writeFileSync } from "node:fs";
 import { Session } from "node:inspector/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { MurmurClient } from "../../src/client/client.js";
 import { loadClusterFile, startNode } from "../../src/index.js";
 import { freePorts } from "../../src/testing/processes.js";
 import { eventually } from "../eventually.js";
 import { PATIENT, withPace } from "../patience.js";
 
-const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
+const ROOT = join(import.meta.dirname, "../../../");
 const SILENT = { info() {}, warn() {}, error() {} };
 
 /** The steps of the page: a file and a function each. */
@@ -36,7 +35,8 @@ async function calledBy(session: Session, call: () => Promise<unknown>): Promise
 }
 
 test("a put, a get and a transaction of the client take the ways that the docs describe", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "murmur-"));
+  using temporary = mkdtempDisposableSync(join(tmpdir(), "murmur-"));
+  const folder = temporary.path;
   const ports = await freePorts(6);
   const nodes = [0, 1, 2].map(
     (at) => `  - { id: n${at}, host: 127.0.0.1, http: ${ports[at]}, peer: ${ports[at + 3]} }`,
@@ -93,6 +93,5 @@ test("a put, a get and a transaction of the client take the ways that the docs d
     await client.close();
     session.disconnect();
     await Promise.all(running.map((node) => new Promise<void>((resolve) => node.stop(resolve))));
-    rmSync(folder, { recursive: true });
   }
 });

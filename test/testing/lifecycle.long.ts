@@ -6,12 +6,11 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmdirSync } from "n
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { inspect } from "node:util";
 import { type ClusterOptions, startCluster, type TestCluster } from "../../src/testing/start-cluster.js";
 import { eventually } from "../eventually.js";
 
-const CARELESS_FILE = fileURLToPath(new URL("./careless.js", import.meta.url));
+const CARELESS_FILE = join(import.meta.dirname, "careless.js");
 
 /** A temporary folder for this file only: files that are left in it come from these tests. */
 const temporary = mkdtempSync(join(tmpdir(), "murmur-lifecycle-"));

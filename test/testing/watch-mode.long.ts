@@ -7,10 +7,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { COMMAND_MS_MAX } from "../patience.js";
 
-const PROGRAM = fileURLToPath(new URL("./watched-program.js", import.meta.url));
+const PROGRAM = join(import.meta.dirname, "watched-program.js");
 /** Threads report their modules only in later versions of Node.js, so this preload does it in all. */
 const CHATTER = `for (const message of [{ "watch:import": [] }, { type: "metrics" }, { kind: "trace" }, "hello"]) {
   require("node:worker_threads").parentPort?.postMessage(message);

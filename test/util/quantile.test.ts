@@ -13,7 +13,7 @@ function of(durationsMs: readonly number[], nowMs = 0): Quantiles {
 
 /** The exact quantile, by sorting: the smallest duration that the share does not exceed. */
 function sortedQuantile(values: readonly number[], share: number): number {
-  const sorted = [...values].sort((a, b) => a - b);
+  const sorted = values.toSorted((a, b) => a - b);
   return sorted[Math.ceil(share * sorted.length - 1e-9) - 1] as number;
 }
 

@@ -2,7 +2,7 @@
  * `npm run picture` takes the manual's pictures of the dashboard again, in light and dark. It needs Chromium, and two
  * minutes: five real nodes get requests, and one of them is killed on the way.
  */
-import { fileURLToPath } from "node:url";
+import { join } from "node:path";
 import type { Page } from "playwright-core";
 import type { OwnersStatus } from "../../src/api/reports/reports.js";
 import { MurmurClient } from "../../src/client/client.js";
@@ -64,7 +64,7 @@ async function save(page: Page, name: string, scale: "css" | "device" = "device"
     await page.emulateMedia({ colorScheme });
     await page.screenshot({
       scale,
-      path: fileURLToPath(new URL(`../../../docs/${name}-${colorScheme}.png`, import.meta.url)),
+      path: join(import.meta.dirname, `../../../docs/${name}-${colorScheme}.png`),
     });
   }
 }

@@ -45,11 +45,7 @@ export function forksIn(nodeFolder: string, runs: Runs, replays: readonly Replay
   const written = [...runs.values()].filter((files) => files.length > 0);
   if (!mayOverlap(written)) return [];
 
-  const byStore = new Map<string, (readonly ArchiveFile[])[]>();
-  for (const files of written) {
-    const store = originOf(nodeFolder, files)?.identity ?? runOf(files);
-    byStore.set(store, [...(byStore.get(store) ?? []), files]);
-  }
+  const byStore = Map.groupBy(written, (files) => originOf(nodeFolder, files)?.identity ?? runOf(files));
   const histories = [...byStore.values()].map((each) => historyOf(nodeFolder, each, replays, namedDir));
   return histories.flatMap((later, index) => {
     const earlier = histories.slice(0, index).find((each) => relationOf(each, later) === "fork");

@@ -126,8 +126,7 @@ export class MergedRecords {
     const { whole, merged } = cover;
     const doubts = new Doubts(this.coverage, cover, this.timeMs);
     const sound = new Set(whole);
-    const noteDamage = (part: OpenPart) =>
-      this.damaged.set(part, (this.damaged.get(part) ?? new Set<number>()).add(partition));
+    const noteDamage = (part: OpenPart) => this.damaged.getOrInsertComputed(part, () => new Set()).add(partition);
     const onDamagedRecord = (part: OpenPart) => {
       noteDamage(part);
       if (!sound.delete(part) || sound.size > 0) return;

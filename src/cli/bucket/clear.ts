@@ -50,7 +50,7 @@ export async function clearBucket(bucket: string, options: ClearOptions): Promis
 
 /** Returns how many keys are deleted, and shows the progress meanwhile. */
 async function deleteKeys(cluster: Cluster, bucket: string, options: ClearOptions): Promise<number> {
-  const db = clientOf(cluster, Math.max(cluster.timeoutMs, BACKGROUND_TIMEOUT_MS));
+  await using db = clientOf(cluster, Math.max(cluster.timeoutMs, BACKGROUND_TIMEOUT_MS));
   let done: DeleteAllProgress = { deleted: 0, share: 0 };
   const line = new ProgressLine(() => ({ share: done.share, text: `${counted(done.deleted, "key")} deleted` }));
   const selection = {
@@ -74,7 +74,5 @@ async function deleteKeys(cluster: Cluster, bucket: string, options: ClearOption
     if (!(error instanceof MurmurError)) throw error;
     say(`${counted(done.deleted, "key")} deleted so far; the same command deletes the rest`);
     throw commandFailureOf(error);
-  } finally {
-    await db.close();
   }
 }

@@ -28,7 +28,7 @@ type NodeCounts = ReadonlyMap<string, number>;
 export function warningsOf(config: ClusterConfig): ConfigWarning[] {
   const keysOf = new Map<string, string[]>();
   const warn = (key: string, sentence: string | undefined) => {
-    if (sentence !== undefined) keysOf.set(sentence, [...(keysOf.get(sentence) ?? []), key]);
+    if (sentence !== undefined) keysOf.getOrInsert(sentence, []).push(key);
   };
   warn("data", config.dataWarning);
   const nodeCounts = new Map<string, number>();

@@ -9,7 +9,6 @@
 import { existsSync, lstatSync, readFileSync, realpathSync, statSync, writeFileSync } from "node:fs";
 import { homedir } from "node:os";
 import { basename, dirname, join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { stringify } from "yaml";
 import { homeOf } from "../../cluster-file/data-home.js";
 import { type ClusterConfig, EXACT_BUCKET } from "../../core/config/cluster.js";
@@ -79,7 +78,7 @@ function manifestOf(folder: string): { readonly name?: unknown; readonly workspa
   }
 }
 
-const PACKAGE = fileURLToPath(new URL("../../../../", import.meta.url));
+const PACKAGE = join(import.meta.dirname, "../../../../");
 
 /** Keeps the data folder out of git and of npm packages: both read a `.gitignore` in each folder. */
 export function ignoreDataInGit(folder: string): void {

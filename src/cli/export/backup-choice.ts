@@ -88,8 +88,7 @@ export function checkCoverage(
     const lacking = replicas.filter((node) => !whole.some(({ part }) => part.node === node)).sort();
     if (whole.length === 0) {
       const reasons = lacking.map((node) => reasonFor(coverage, node)).join("; ");
-      if (!uncovered.has(reasons)) uncovered.set(reasons, []);
-      uncovered.get(reasons)?.push(partition);
+      uncovered.getOrInsert(reasons, []).push(partition);
     } else if (lacking.length > 0) {
       thin.push(partition);
       for (const node of lacking) absent.add(node);

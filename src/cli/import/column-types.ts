@@ -147,7 +147,7 @@ export class Column {
   /** The first number that was seen and may mean two things, as its line and the reason. */
   get ambiguity(): string | undefined {
     if (this.type !== "number" && this.type !== "int") return undefined;
-    const cell = [...this.doubtful.values()].find(({ text }) => this.readings(text).length > 1);
+    const cell = this.doubtful.values().find(({ text }) => this.readings(text).length > 1);
     return cell && `${cell.line}: ${this.ambiguityOf(cell.text)}`;
   }
 

@@ -50,8 +50,7 @@ export function rowJsonOf(columns: readonly Column[], isNested: boolean): RowJso
 }
 
 function innerOf(members: Members, name: string): Members {
-  if (!members.has(name)) members.set(name, new Map());
-  return members.get(name) as Members;
+  return members.getOrInsertComputed(name, () => new Map()) as Members;
 }
 
 /** Members with the names 0, 1 and so on, without a gap, are a list. */

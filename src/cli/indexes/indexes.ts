@@ -58,25 +58,21 @@ export async function untilBuilt(ask: AskClusterLog, bucket: string, name: strin
   let index: IndexReport | undefined;
   let lastSeenMs = 0;
   let silent: readonly string[] = [];
-  const line = new ProgressLine(() => {
+  using line = new ProgressLine(() => {
     const building = [...(index?.nodes ?? []).flatMap(({ node, built }) => (built ? [] : node)), ...silent];
     return { share: index?.progress ?? 0, text: `waiting for ${list(building, 5) || "the nodes"} to build the index` };
   });
-  try {
-    for (;;) {
-      const { indexes, missing } = await ask<IndexesReport>("GET", "/v1/indexes", { bucket });
-      // The node that responds may be another one than before, which has not learned of the index yet.
-      index = indexes.find((each) => each.name === name && each.state !== "waiting");
-      if (index !== undefined) lastSeenMs = line.elapsedMs;
-      else if (line.elapsedMs - lastSeenMs > UNKNOWN_MS_MAX) {
-        throw failure(`the index ${name} of ${bucket} was dropped meanwhile`);
-      }
-      silent = missing.flatMap(({ node, why }) => (why === "silent" ? node : []));
-      if (index?.state === "built" && silent.length === 0) return { index, missing };
-      await sleep(POLL_MS);
+  for (;;) {
+    const { indexes, missing } = await ask<IndexesReport>("GET", "/v1/indexes", { bucket });
+    // The node that responds may be another one than before, which has not learned of the index yet.
+    index = indexes.find((each) => each.name === name && each.state !== "waiting");
+    if (index !== undefined) lastSeenMs = line.elapsedMs;
+    else if (line.elapsedMs - lastSeenMs > UNKNOWN_MS_MAX) {
+      throw failure(`the index ${name} of ${bucket} was dropped meanwhile`);
     }
-  } finally {
-    line.end();
+    silent = missing.flatMap(({ node, why }) => (why === "silent" ? node : []));
+    if (index?.state === "built" && silent.length === 0) return { index, missing };
+    await sleep(POLL_MS);
   }
 }
 

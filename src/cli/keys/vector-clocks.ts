@@ -15,11 +15,9 @@ const WHY_SIBLINGS =
 /** Prints one table for each group of replicas that hold the same. */
 export function printVectorClocks(replicas: readonly Replica[]): void {
   const withRecord = replicas.filter(({ written }) => written !== undefined);
-  const groups = new Map<string, Replica[]>();
-  for (const replica of withRecord) {
-    const held = JSON.stringify([replica.vectorClock, replica.values.map(({ dot }) => dot)]);
-    groups.set(held, [...(groups.get(held) ?? []), replica]);
-  }
+  const groups = Map.groupBy(withRecord, ({ vectorClock, values }) =>
+    JSON.stringify([vectorClock, values.map(({ dot }) => dot)]),
+  );
   for (const group of groups.values()) {
     const nodes = list(group.map(({ node }) => shown(node)));
     print(`\n${paint("dim", `on ${nodes}:`)}\n${table(withLastCut(rowsOf(group[0] as Replica)))}`);

@@ -191,29 +191,25 @@ function timeoutMsOf({ wait, timeout }: WaitOptions): number {
 async function settled(ask: AskClusterLog, first: LayoutReport, timeoutMs: number): Promise<LayoutReport> {
   let report = first;
   let trouble: string | undefined;
-  const line = new ProgressLine(() => ({ share: report.change?.done, text: trouble ?? progressText(report) }));
-  try {
-    while (!report.settled) {
-      if (line.elapsedMs > timeoutMs) {
-        throw new CommandFailure(
-          EXIT.failure,
-          `not done yet, and it goes on: ${trouble ?? progressText(report)}`,
-          report,
-        );
-      }
-      await sleep(EVERY_MS);
-      try {
-        const response = await ask<LayoutReport>("GET", "/v1/layout");
-        if (response.step >= report.step) report = response;
-        trouble = undefined;
-      } catch (error) {
-        const isTransient = error instanceof NoResponse || (error as CommandFailure).exitCode === EXIT.levelNotMet;
-        if (!isTransient) throw error;
-        trouble = (error as Error).message;
-      }
+  using line = new ProgressLine(() => ({ share: report.change?.done, text: trouble ?? progressText(report) }));
+  while (!report.settled) {
+    if (line.elapsedMs > timeoutMs) {
+      throw new CommandFailure(
+        EXIT.failure,
+        `not done yet, and it goes on: ${trouble ?? progressText(report)}`,
+        report,
+      );
     }
-    return report;
-  } finally {
-    line.end();
+    await sleep(EVERY_MS);
+    try {
+      const response = await ask<LayoutReport>("GET", "/v1/layout");
+      if (response.step >= report.step) report = response;
+      trouble = undefined;
+    } catch (error) {
+      const isTransient = error instanceof NoResponse || (error as CommandFailure).exitCode === EXIT.levelNotMet;
+      if (!isTransient) throw error;
+      trouble = (error as Error).message;
+    }
   }
+  return report;
 }

@@ -45,10 +45,9 @@ function loadsOf(replicas: readonly (readonly string[])[]): { node: string; owne
   const loads = new Map<string, { node: string; owned: number; first: number }>();
   for (const nodes of replicas) {
     for (const [index, node] of nodes.entries()) {
-      const load = loads.get(node) ?? { node, owned: 0, first: 0 };
+      const load = loads.getOrInsert(node, { node, owned: 0, first: 0 });
       load.owned++;
       if (index === 0) load.first++;
-      loads.set(node, load);
     }
   }
   return [...loads.values()].sort((a, b) => a.node.localeCompare(b.node, "en", { numeric: true }));

@@ -4,7 +4,7 @@
  * The lock is renewed while the command runs. If that fails, the command is stopped before anybody else can take the
  * lock. A process that is paused can still go on too late: only the fencing token protects against that.
  */
-import { constants } from "node:os";
+import { convertProcessSignalToExitCode } from "node:util";
 import { type Leader, MurmurError } from "../../client/client.js";
 import { parseDurationMs, TIMER_MS_MAX } from "../../util/text.js";
 import { checkBucket, checkKey } from "../arguments.js";
@@ -27,8 +27,6 @@ const TTL_MS_MIN = 1000;
 const GRACE_SHARE = 0.1;
 /** SIGUSR1 is left out, because it would open the debugger of a command that runs on Node.js. */
 const PASSED_ON = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR2"] as const;
-/** As in shells, the exit code after a signal is this plus the number of the signal. */
-const SIGNALLED = 128;
 
 /** Runs the command under the lock, and returns its exit code. */
 export async function lock(
@@ -73,7 +71,7 @@ export async function lock(
 }
 
 function exitCodeAfter(ending: number | NodeJS.Signals): number {
-  return typeof ending === "number" ? ending : SIGNALLED + constants.signals[ending];
+  return typeof ending === "number" ? ending : convertProcessSignalToExitCode(ending);
 }
 
 async function lockFailureOf(error: MurmurError, { expected }: Cluster): Promise<CommandFailure> {

@@ -46,17 +46,12 @@ async function follow(
   started: readonly ResponseOfNode<RepairReport>[],
 ): Promise<readonly ResponseOfNode<RepairReport>[] | undefined> {
   let responses = started;
-  const waits = new Waits(() => process.exit(EXIT.failure));
-  const progress = new ProgressLine(() => progressOf(responses.flatMap(({ status }) => status ?? [])));
+  using waits = new Waits(() => process.exit(EXIT.failure));
+  using _progress = new ProgressLine(() => progressOf(responses.flatMap(({ status }) => status ?? [])));
   const silentTimes = new Map<string, number>();
-  try {
-    while (responses.some((each) => isAwaited(each, silentTimes))) {
-      if (!(await waits.wait(EVERY_MS))) return undefined;
-      responses = merged(responses, await askEach<RepairReport>(options, "/v1/repair"), silentTimes);
-    }
-  } finally {
-    progress.end();
-    waits.end();
+  while (responses.some((each) => isAwaited(each, silentTimes))) {
+    if (!(await waits.wait(EVERY_MS))) return undefined;
+    responses = merged(responses, await askEach<RepairReport>(options, "/v1/repair"), silentTimes);
   }
   return responses;
 }

@@ -28,16 +28,12 @@ const CLEAR = "\u001b[H\u001b[2J";
 /** Prints tables until Ctrl-C, or one table with `--once`. */
 export async function top(options: TopOptions): Promise<ExitCode> {
   const keysMax = options.limit === undefined ? KEYS_SHOWN : countOf("--limit", options.limit, KEYS_SHOWN_MAX);
-  const waits = new Waits(() => process.exit(EXIT.ok));
-  try {
-    for (;;) {
-      const responses = await askEach<TopReport>(options, "/v1/top");
-      show(responses, keysMax, options);
-      if (options.once) return exitCodeOfAll(responses);
-      if (!(await waits.wait(EVERY_MS))) return EXIT.ok;
-    }
-  } finally {
-    waits.end();
+  using waits = new Waits(() => process.exit(EXIT.ok));
+  for (;;) {
+    const responses = await askEach<TopReport>(options, "/v1/top");
+    show(responses, keysMax, options);
+    if (options.once) return exitCodeOfAll(responses);
+    if (!(await waits.wait(EVERY_MS))) return EXIT.ok;
   }
 }
 

@@ -29,12 +29,9 @@ const HEAD_EVERY_LINES = 20;
 export async function watch(options: WatchOptions): Promise<ExitCode> {
   const linesMax = options.count === undefined ? Number.POSITIVE_INFINITY : countOf("--count", options.count);
   const watching = new Watching(await targetsOf(options), options.json === true, linesMax);
-  const offSignals = onStopSignals(
-    () => watching.end(),
-    () => process.exit(EXIT.ok),
-  );
+  const offSignals = onStopSignals(watching.ending.resolve, () => process.exit(EXIT.ok));
   try {
-    await watching.ended;
+    await watching.ending.promise;
   } finally {
     watching.stop();
     offSignals();
@@ -56,9 +53,7 @@ interface WatchedNode {
 }
 
 class Watching {
-  readonly ended: Promise<void>;
-  end: () => void = () => {};
-  private fail: (failure: CommandFailure) => void = () => {};
+  readonly ending: PromiseWithResolvers<void> = Promise.withResolvers();
   private readonly nodes: WatchedNode[];
   private readonly followers: EventFollower[];
   private readonly ticking: NodeJS.Timeout;
@@ -70,10 +65,6 @@ class Watching {
     private readonly json: boolean,
     private readonly linesMax: number,
   ) {
-    this.ended = new Promise((resolve, reject) => {
-      this.end = resolve;
-      this.fail = reject;
-    });
     const initial = { state: "connecting", stats: undefined, heardMs: 0, isStopping: false } as const;
     this.nodes = targets.map(({ node }) => ({ ...initial, node, loss: undefined }));
     this.followers = targets.map((target, index) => this.follow(this.nodes[index] as WatchedNode, target));
@@ -126,7 +117,7 @@ class Watching {
     const hasResponded = this.nodes.some(({ loss }) => loss?.isResponse);
     const sentence = `no node sends its events: ${reasons}${hasResponded ? "" : "; is the cluster up?"}`;
     const exitCode = hasResponded ? EXIT.failure : EXIT.unreachable;
-    this.fail(new CommandFailure(exitCode, sentence, { code: hasResponded ? "refused" : "unreachable" }));
+    this.ending.reject(new CommandFailure(exitCode, sentence, { code: hasResponded ? "refused" : "unreachable" }));
   }
 
   private onEvent(node: WatchedNode, name: string, data: unknown): void {
@@ -180,7 +171,7 @@ class Watching {
     // The first line waits until each connected node has sent its figures.
     if (this.lines === 0 && this.nodes.some(({ state, stats }) => state === "open" && stats === undefined)) return;
     this.printLine();
-    if (++this.lines >= this.linesMax) this.end();
+    if (++this.lines >= this.linesMax) this.ending.resolve();
   }
 
   private printLine(): void {

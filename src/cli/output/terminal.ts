@@ -104,7 +104,7 @@ export interface ProgressState {
 }
 
 /** The progress of a long command on stderr: a line that is redrawn on a terminal, else a new line every 5 seconds. */
-export class ProgressLine {
+export class ProgressLine implements Disposable {
   private readonly startedMs = performance.now();
   private readonly isTerminal = invocation().stderr.isTTY === true && invocation().env.TERM !== "dumb";
   private readonly timer: NodeJS.Timeout;
@@ -127,6 +127,10 @@ export class ProgressLine {
   end(): void {
     clearInterval(this.timer);
     this.clear();
+  }
+
+  [Symbol.dispose](): void {
+    this.end();
   }
 
   clear(): void {

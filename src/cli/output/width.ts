@@ -3,6 +3,7 @@
  * row and each sentence in one line.
  */
 import { createRequire } from "node:module";
+import { stripVTControlCharacters } from "node:util";
 import type stringWidth from "string-width";
 import { invocation, type OutputStream } from "../invocation.js";
 
@@ -77,7 +78,6 @@ export function blocksOf(
   return blocks;
 }
 
-const PAINT = new RegExp(`${String.fromCharCode(27)}\\[\\d+m`, "g");
 const ASCII = /^[ -~]*$/;
 
 /** The library takes a long time to load, and most commands print only ASCII. */
@@ -85,7 +85,7 @@ let widthOfUnicode: typeof stringWidth | undefined;
 
 /** The columns that a text takes on the screen, without its colour codes. */
 export function width(text: string): number {
-  const plain = text.replace(PAINT, "");
+  const plain = stripVTControlCharacters(text);
   if (ASCII.test(plain)) return plain.length;
   widthOfUnicode ??= createRequire(import.meta.url)("string-width").default as typeof stringWidth;
   return widthOfUnicode(plain);

@@ -171,8 +171,8 @@ function counterEdits(to: string, from = '{"add":0}'): string[] {
 function setEdits(to: string, from = EMPTY_SET): string[] {
   const wanted = new Set<string>(JSON.parse(to).add);
   const present = new Set<string>(JSON.parse(from).add);
-  const surplus = [...present].filter((element) => !wanted.has(element));
-  const missing = [...wanted].filter((element) => !present.has(element));
+  const surplus = [...present.difference(wanted)];
+  const missing = [...wanted.difference(present)];
   return [...listEdit("remove", surplus), ...listEdit("add", missing)];
 }
 

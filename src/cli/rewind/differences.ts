@@ -94,8 +94,8 @@ function memberParts(from: string, to: string, path: readonly string[]): Differe
 
 function elementParts(from: string, to: string, path: readonly string[]): Difference[] {
   const [ours, theirs] = [new Set(membersOf(from).values()), new Set(membersOf(to).values())];
-  const surplus = [...ours].filter((each) => !theirs.has(each));
-  const missing = [...theirs].filter((each) => !ours.has(each));
+  const surplus = [...ours.difference(theirs)];
+  const missing = [...theirs.difference(ours)];
   const length = Math.max(surplus.length, missing.length);
   return Array.from({ length }, (_, index) => partsOf(surplus[index], missing[index], [...path, "*"])).flat();
 }

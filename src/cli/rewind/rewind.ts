@@ -281,7 +281,7 @@ async function withProgress(
 ): Promise<void> {
   let records = 0;
   let lastKey: string | undefined;
-  const line = new ProgressLine(() => ({
+  using line = new ProgressLine(() => ({
     share: lastKey === undefined ? 0 : shareBefore(lastKey),
     text: `${counted(records, "record")} ${verb}`,
   }));
@@ -289,12 +289,8 @@ async function withProgress(
     records++;
     lastKey = address.key ?? lastKey;
   };
-  try {
-    for await (const batch of batches(onPassed)) {
-      await work(batch, line);
-      batch.forEach(onPassed);
-    }
-  } finally {
-    line.end();
+  for await (const batch of batches(onPassed)) {
+    await work(batch, line);
+    batch.forEach(onPassed);
   }
 }

@@ -2,14 +2,14 @@
  * The process of one node of `murmur up`. It stays in the terminal's process group, so that Ctrl-Z pauses all nodes.
  * When `murmur up` is killed, the IPC channel closes, and the node stops by itself.
  */
-import { fileURLToPath } from "node:url";
+import { join } from "node:path";
 import { hasTag } from "../../machine/system/own-messages.js";
 import type { Faults } from "../../testing/fault-transport.js";
 import { isStartupReport } from "../../testing/node-messages.js";
 import { Forked } from "../../testing/processes.js";
 import { type ReadyReport, STARTED_BY_UP, type StartupReport } from "./startup-report.js";
 
-const MAIN_FILE = fileURLToPath(new URL("../main.js", import.meta.url));
+const MAIN_FILE = join(import.meta.dirname, "../main.js");
 
 /** How a process ended, for messages. */
 type Ending = string;

@@ -51,14 +51,13 @@ export async function node(id: string, options: NodeOptions): Promise<never> {
 
 async function runNode(id: string, options: NodeOptions): Promise<ExitCode> {
   const isStartedByUp = process.env[STARTED_BY_UP] !== undefined;
-  let stop = () => {};
-  const stopRequested = new Promise<undefined>((resolve) => {
-    stop = () => resolve(undefined);
-    onStopSignals(stop, () => process.exit(EXIT.failure), ignoredSignals(isStartedByUp));
-    process.once("disconnect", stop);
-    // `murmur up` may have died while this process was still loading.
-    if (isStartedByUp && !process.connected) stop();
-  });
+  const { promise: stopRequested, resolve: onStopRequested } = Promise.withResolvers<undefined>();
+  const stop = () => onStopRequested(undefined);
+  onStopSignals(stop, () => process.exit(EXIT.failure), ignoredSignals(isStartedByUp));
+  process.once("disconnect", stop);
+  // `murmur up` may have died while this process was still loading.
+  if (isStartedByUp && !process.connected) stop();
+
   const log = openLog(id, formatOf(options));
   const config = await checkedConfig(id, options);
   // Node.js writes the cache when the process exits, which a node that is killed never does.

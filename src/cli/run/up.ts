@@ -46,7 +46,7 @@ export async function up(options: UpOptions): Promise<ExitCode> {
   const take = options.json ? say : (line: string) => logs.take(line);
   const children = config.nodes.map(({ id }) => new NodeProcess(id, argv, take));
   const stopping = new Stopping(children, config.limits.drainMsMax + STOP_GRACE_MS);
-  const start = await Promise.race([startAll(children, logs), stopping.requested]);
+  const start = await Promise.race([startAll(children, logs), stopping.requested.promise]);
   if (start === undefined || "failure" in start) {
     if (start === undefined) logs.showWarnings();
     else logs.showAll();
@@ -59,7 +59,7 @@ export async function up(options: UpOptions): Promise<ExitCode> {
   if (options.json) reportReady(children, start.started, playground?.url);
   else welcome(config, start.started, options, path, playground?.url);
   logs.showWarnings();
-  await Promise.race([stopping.requested, watch(children, stopping, { config: path, data, json })]);
+  await Promise.race([stopping.requested.promise, watch(children, stopping, { config: path, data, json })]);
   await playground?.close();
   if (!stopping.isRequested) throw new CommandFailure(EXIT.failure, "all nodes have stopped");
   return stopping.finished();
@@ -228,17 +228,13 @@ function isWarning(line: string): boolean {
  */
 class Stopping {
   isRequested = false;
-  readonly requested: Promise<undefined>;
+  readonly requested: PromiseWithResolvers<undefined> = Promise.withResolvers();
   private isForced = false;
-  private onRequested: (nothing: undefined) => void = () => {};
 
   constructor(
     private readonly children: readonly NodeProcess[],
     private readonly timeoutMs: number,
   ) {
-    this.requested = new Promise((resolve) => {
-      this.onRequested = resolve;
-    });
     const onFirst = () => {
       say("\nstopping all nodes; Ctrl-C again stops them at once");
       this.begin();
@@ -249,7 +245,7 @@ class Stopping {
   begin(): void {
     if (this.isRequested) return;
     this.isRequested = true;
-    this.onRequested(undefined);
+    this.requested.resolve(undefined);
     for (const child of this.children) child.stop("SIGTERM");
     setTimeout(() => this.force(), this.timeoutMs).unref();
   }

@@ -5,7 +5,7 @@
  * Nothing of an interrupted command can go on behind the prompt. The shell then starts a new process.
  */
 import { type ChildProcess, fork } from "node:child_process";
-import { constants } from "node:os";
+import { convertProcessSignalToExitCode } from "node:util";
 import { hasField, onOwnMessage } from "../../machine/system/own-messages.js";
 import { invocation } from "../invocation.js";
 import type { Settings } from "./settings.js";
@@ -24,11 +24,6 @@ export interface RunResult {
   readonly hasReadTerminal?: boolean;
   /** Nothing can be written to stdout any more. */
   readonly isOutputLost?: boolean;
-}
-
-/** The exit code that shells report for a process that this signal has ended. */
-export function exitCodeOfSignal(signal: NodeJS.Signals): number {
-  return 128 + constants.signals[signal];
 }
 
 export class Runner {
@@ -53,7 +48,8 @@ export class Runner {
     this.exited = new Promise((resolve) => {
       child.once("exit", (code, signal) => {
         this.child = undefined;
-        this.onResult({ exitCode: code ?? exitCodeOfSignal(signal as NodeJS.Signals), isInterrupted: true });
+        const exitCode = code ?? convertProcessSignalToExitCode(signal as NodeJS.Signals);
+        this.onResult({ exitCode, isInterrupted: true });
         resolve();
       });
     });

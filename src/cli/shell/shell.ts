@@ -4,6 +4,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { homedir, tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { convertProcessSignalToExitCode } from "node:util";
 import type { Command } from "commander";
 import { type Cluster, openCluster } from "../connection/cluster.js";
 import { keepConnections } from "../connection/tls.js";
@@ -15,7 +16,7 @@ import { complete, reportsOf } from "./completion.js";
 import { SHELL_HELP } from "./help.js";
 import { History } from "./history.js";
 import { type Line, type Lines, pipedLines, TypedLines } from "./lines.js";
-import { exitCodeOfSignal, Runner } from "./runner.js";
+import { Runner } from "./runner.js";
 import { isSetting, parseSetting, type Settings, settingText } from "./settings.js";
 import { wordsOf } from "./words.js";
 
@@ -80,7 +81,7 @@ class Shell {
       return;
     }
     this.isOver = true;
-    this.exitCode = exitCodeOfSignal(signal);
+    this.exitCode = convertProcessSignalToExitCode(signal);
     this.runner.signal(signal);
     this.lines.close();
   }

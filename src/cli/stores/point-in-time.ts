@@ -210,7 +210,7 @@ export class PointInTime {
     // Both of these are usual while a member is down, and the archive is needed most at such times.
     if (silent.length > 0)
       return { reason: `${silent.join(", ")} wrote no archive then, which is harmless for a node that was down` };
-    const haveCompared = [...this.folded.values()].every(({ skewMs }) => skewMs !== null);
+    const haveCompared = this.folded.values().every(({ skewMs }) => skewMs !== null);
     return haveCompared ? undefined : { reason: "the members had not all compared their clocks" };
   }
 

@@ -29,7 +29,7 @@ export async function transact(file: string, options: TransactOptions): Promise<
   const timeoutMs = options.timeout === undefined ? undefined : parseDurationMs(options.timeout);
   if (fields.reads !== undefined) return printReads(cluster, { ...fields, timeoutMs }, options);
   const items = { ...fields, writes: forClient(fields.writes), checks: forClient(fields.checks) } as TransactItems;
-  const db = clientOf(cluster);
+  await using db = clientOf(cluster);
   try {
     const result = await db.transact(items, { timeoutMs, idempotencyKey: options.idempotencyKey });
     if (!result.ok) {
@@ -47,8 +47,6 @@ export async function transact(file: string, options: TransactOptions): Promise<
     return EXIT.ok;
   } catch (error) {
     throw error instanceof MurmurError ? commandFailureOf(error) : error;
-  } finally {
-    await db.close();
   }
 }
 

@@ -198,10 +198,8 @@ export class OwnCluster {
       onEnd();
     };
 
-    let onVote: (nowMs: number) => void;
-    this.firstVoteMs = new Promise((resolve) => {
-      onVote = resolve;
-    });
+    const { promise: firstVoteMs, resolve: onVote } = Promise.withResolvers<number>();
+    this.firstVoteMs = firstVoteMs;
 
     const collect = async (endpoint: Endpoint) => {
       const deadlineMs = this.world.nowMs() + this.limits.refreshTimeoutMs;
@@ -405,9 +403,7 @@ export class OwnCluster {
   }
 
   private findingsOf(endpoint: Endpoint): Findings {
-    const findings = this.findings.get(endpoint) ?? new Findings();
-    this.findings.set(endpoint, findings);
-    return findings;
+    return this.findings.getOrInsertComputed(endpoint, () => new Findings());
   }
 }
 

@@ -177,11 +177,9 @@ class HeldLock implements Lock {
   readonly waiting = new AbortController();
   private readonly lost = new AbortController();
   private readonly inHoldersContext = callersContext();
-  private onEnded: () => void = ignore;
+  private readonly ending = Promise.withResolvers<void>();
   /** Resolves when there is nothing to give back any more: the lock was released, or is lost. */
-  readonly ended = new Promise<void>((resolve) => {
-    this.onEnded = resolve;
-  });
+  readonly ended = this.ending.promise;
   /** A write with the name of this holder may have been made. */
   private mayHold = false;
   /** The last version that this client knows. A response that was lost may have left a later one. */
@@ -284,7 +282,7 @@ class HeldLock implements Lock {
       if (!(error instanceof ClosedError && this.signal.aborted))
         throw this.keys.errors.explain(error, "lock().release");
     } finally {
-      this.onEnded();
+      this.ending.resolve();
     }
   }
 
@@ -334,7 +332,7 @@ class HeldLock implements Lock {
   private lose(why: string): void {
     this.cancel();
     this.fireSignal(why);
-    this.onEnded();
+    this.ending.resolve();
   }
 
   private fireSignal(why: string): void {

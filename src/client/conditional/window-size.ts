@@ -134,8 +134,7 @@ export class WindowSize {
     const latencyMs = nowMs - startedMs;
     this.recentMs += RECENT_WEIGHT * (latencyMs - this.recentMs);
 
-    const latencies = this.latencies.get(kind) ?? new Latencies();
-    this.latencies.set(kind, latencies);
+    const latencies = this.latencies.getOrInsertComputed(kind, () => new Latencies());
     latencies.slowestMs = Math.max(latencies.slowestMs, latencyMs);
 
     // An older request tells of the size before the last change.

@@ -74,9 +74,9 @@ export class MurmurPubSub extends ShareDB.PubSub {
 
   /** Before version 7, ShareDB calls this for each client that comes while the channel is being subscribed to. They share one. */
   protected _subscribe(channel: string, callback: Callback): void {
-    const subscribed =
-      this.subscribing.get(channel) ?? this.join(channel).finally(() => this.subscribing.delete(channel));
-    this.subscribing.set(channel, subscribed);
+    const subscribed = this.subscribing.getOrInsertComputed(channel, () =>
+      this.join(channel).finally(() => this.subscribing.delete(channel)),
+    );
     passToCallback(subscribed, (error) => {
       // The client that got its response before this one may have left at once, and ended the subscription.
       if (error === null && !this.isClosed && !this.channels.has(channel)) this._subscribe(channel, callback);

@@ -38,5 +38,5 @@ export function keepsHistory({ gc, gcFilter }: Y.Doc): boolean {
 export function hasDeletedContent(doc: Y.Doc): boolean {
   const isKept = (struct: Y.Item | Y.GC) =>
     struct instanceof Y.Item && struct.deleted && !(struct.content instanceof Y.ContentDeleted);
-  return [...doc.store.clients.values()].some((structs) => structs.some(isKept));
+  return doc.store.clients.values().some((structs) => structs.some(isKept));
 }

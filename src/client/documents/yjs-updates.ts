@@ -104,7 +104,7 @@ function faultOf({ structs, ds }: Decoded): string | undefined {
   const struct = structs.find(isFaulty);
   if (struct !== undefined)
     return `the change ${struct.id.clock} of the client ${struct.id.client} is empty, or builds on a later one`;
-  const hasEmptyDeletion = [...ds.clients.values()].some((ranges) => ranges.some(({ len }) => len === 0));
+  const hasEmptyDeletion = ds.clients.values().some((ranges) => ranges.some(({ len }) => len === 0));
   return hasEmptyDeletion ? "it has a deletion of no length" : undefined;
 }
 

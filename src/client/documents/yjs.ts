@@ -145,9 +145,7 @@ export class YjsStore {
 
   private keptLog(name: string): UpdateLog {
     if (this.logs.size >= LOGS_KEPT_MAX) this.logs.clear();
-    const log = this.logs.get(name) ?? this.newLog(name, "", () => this.options.gc === false);
-    this.logs.set(name, log);
-    return log;
+    return this.logs.getOrInsertComputed(name, () => this.newLog(name, "", () => this.options.gc === false));
   }
 
   /** `sender` is the message that says that the document has changed, so that a binding knows its own. */

@@ -49,7 +49,7 @@ export class SharedReader implements FeedReader {
   add(watch: Watch): void {
     const { key } = watch;
     if (!this.byKey.has(key)) this.onKeysChanged();
-    this.byKey.set(key, (this.byKey.get(key) ?? new Set<Watch>()).add(watch));
+    this.byKey.getOrInsertComputed(key, () => new Set()).add(watch);
     const filter = widened(this.filter, key);
     const isAskedFor =
       filter === this.filter && (this.askedKeys === undefined || mayContain(this.askedKeys, utf8(key)));

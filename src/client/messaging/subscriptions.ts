@@ -95,7 +95,7 @@ export class Subscriptions {
         const detail = `no subscription within ${timeoutMs} ms`;
         settle(this.lastError ?? new TimeoutError({ code: "timeout", detail }));
       });
-      this.wanted.set(query, (this.wanted.get(query) ?? new Set<Listening>()).add(listening));
+      this.wanted.getOrInsertComputed(query, () => new Set()).add(listening);
       if (this.effective.has(query)) return settle();
       this.due.add(query);
       this.advance();

@@ -70,7 +70,7 @@ export class SeenKeys {
   join(token: string): void {
     if (token === "") return;
     const { keys, filters } = this.contentOf(token);
-    const theirs = new Map([...keys].reverse());
+    const theirs = new Map(keys.toReversed());
     // A key that one side has may have overflowed at the other side, after a later write.
     const hashes = filters.length === 0 ? theirs.keys() : new Set([...this.keys.keys(), ...theirs.keys()]);
     for (const hash of hashes) {

@@ -89,7 +89,7 @@ export class BallotTally {
 
   /** The replicas that were asked, and have not replied. */
   get awaited(): NodeId[] {
-    return [...this.possible].filter((node) => !this.agreeing.has(node));
+    return [...this.possible.difference(this.agreeing)];
   }
 }
 

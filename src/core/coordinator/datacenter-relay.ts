@@ -285,8 +285,7 @@ class Relays {
     const { budget } = this;
     const { clock, limits, meter } = this.host;
     budget.earn(BUDGET_PERCENT);
-    const quantiles = this.quantiles.get(datacenter) ?? new Quantiles(limits.latencyHalfLifeMs);
-    this.quantiles.set(datacenter, quantiles);
+    const quantiles = this.quantiles.getOrInsertComputed(datacenter, () => new Quantiles(limits.latencyHalfLifeMs));
     const timeoutMs = Math.max(...calls.map((call) => call.timeoutMs));
     const usualMs = quantiles.quantile(PATIENCE_SHARE) ?? Number.POSITIVE_INFINITY;
     const patienceMs = Math.min(

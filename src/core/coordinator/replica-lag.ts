@@ -174,10 +174,7 @@ export class ReplicaLag {
     const groups = new Map<string, number[]>();
     for (const [node, timing] of timings) {
       const isMeasured = timing.msAt(nowMs) > 0;
-      if (!isMeasured || !isAlive(node)) continue;
-      const groupMs = groups.get(ring.datacenterOf(node)) ?? [];
-      groupMs.push(timing.msAt(nowMs));
-      groups.set(ring.datacenterOf(node), groupMs);
+      if (isMeasured && isAlive(node)) groups.getOrInsert(ring.datacenterOf(node), []).push(timing.msAt(nowMs));
     }
 
     for (const [node, timing] of timings) {

@@ -317,10 +317,7 @@ export function editJson(fields: Fields): string {
     const { store } = field.parts[0] as Field;
     const json = field.kind === MAP ? editJson(store as Fields) : jsonOfShown(field);
     const entry = `${JSON.stringify(textOfName(field.name))}:${field.kind === SET ? `{"add":${json}}` : json}`;
-    const part = PARTS[field.kind] as string;
-    const entries = parts.get(part);
-    if (entries === undefined) parts.set(part, [entry]);
-    else entries.push(entry);
+    parts.getOrInsert(PARTS[field.kind] as string, []).push(entry);
   }
   return `{${Array.from(parts, ([part, entries]) => `"${part}":{${entries.join(",")}}`).join(",")}}`;
 }

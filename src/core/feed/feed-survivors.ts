@@ -118,7 +118,7 @@ export class PageFiller {
       if (changed.cleared === undefined) continue;
       const survivors = { key: changed.key, range: changed.cleared };
       // If a cell were read twice at the same time, its older state could come second.
-      if (ranges.size >= this.rangesAtOnce || [...ranges.values()].some((other) => overlap(other, survivors))) break;
+      if (ranges.size >= this.rangesAtOnce || ranges.values().some((other) => overlap(other, survivors))) break;
       ranges.set(changed, survivors);
     }
     this.rangesAtOnce = Math.min(2 * this.rangesAtOnce, RANGES_AT_ONCE_MAX);

@@ -84,9 +84,8 @@ function replicaSetsOf({ ring }: IndexScanDeps, placement: number): ReplicaSets 
   const all: ReplicaSet[] = [];
   const numbers = new Map<string, number>();
   const setOf = table.map((replicas, partition) => {
-    const name = JSON.stringify([...replicas].sort());
-    if (!numbers.has(name)) numbers.set(name, all.push({ partitions: [], positions: [] }) - 1);
-    const number = numbers.get(name) as number;
+    const name = JSON.stringify(replicas.toSorted());
+    const number = numbers.getOrInsertComputed(name, () => all.push({ partitions: [], positions: [] }) - 1);
     all[number]?.partitions.push(partition);
     all[number]?.positions.push(positionAt(placement, partitionTokens(ring.partitions, partition).from, ""));
     return number;

@@ -122,8 +122,7 @@ export class PeerIncarnations {
   }
 
   of(node: NodeId): IncarnationHistory {
-    if (!this.incarnations.has(node)) this.incarnations.set(node, new IncarnationHistory());
-    return this.incarnations.get(node) as IncarnationHistory;
+    return this.incarnations.getOrInsertComputed(node, () => new IncarnationHistory());
   }
 
   /**

@@ -102,7 +102,7 @@ export class PeerSettings {
     }
     const withOtherLine = new Map<string, NodeId[]>();
     for (const [node, { otherLines }] of this.variantOf) {
-      for (const name of otherLines) withOtherLine.set(name, [...(withOtherLine.get(name) ?? []), node]);
+      for (const name of otherLines) withOtherLine.getOrInsert(name, []).push(node);
     }
     this.withOtherLine = withOtherLine;
     this.withOtherRedisKeys = [...this.settingsOf].flatMap(([node, theirs]) =>
@@ -139,11 +139,11 @@ export class PeerSettings {
 
   /** Whether the cluster file of a peer has a line for a bucket. */
   isDeclaredAtPeer(bucket: string): boolean {
-    return [...this.settingsOf.values()].some((theirs) => isDeclaredIn(theirs, bucket));
+    return this.settingsOf.values().some((theirs) => isDeclaredIn(theirs, bucket));
   }
 
   isAgreedAtPeer(bucket: string): boolean {
-    return [...this.settingsOf.values()].some((theirs) => declaredIn(theirs, bucket).has("writes"));
+    return this.settingsOf.values().some((theirs) => declaredIn(theirs, bucket).has("writes"));
   }
 
   /** Where the settings of peers differ from those of this node. */

@@ -12,9 +12,8 @@ export class RoundTrips {
   private readonly samplesMs = new Map<NodeId, number[]>();
 
   record(node: NodeId, roundTripMs: number): void {
-    const samplesMs = this.samplesMs.get(node) ?? [];
+    const samplesMs = this.samplesMs.getOrInsert(node, []);
     if (samplesMs.push(roundTripMs) > PINGS_WITHIN_DATACENTER) samplesMs.shift();
-    this.samplesMs.set(node, samplesMs);
   }
 
   forget(node: NodeId): void {

@@ -253,8 +253,8 @@ function orphanCheck({ ring, notes, clusterState }: BucketsDeps): Buckets["isOrp
   return (bucket) => {
     const state = clusterState();
     if (state === undefined || !isForgotten(ring.topology, bucket)) return false;
-    if (!endedByDrop.has(bucket)) endedByDrop.set(bucket, isEndedByDrop(state, bucket));
-    return !endedByDrop.get(bucket) || notes().get(bucket)?.isUnconfirmed === true;
+    const hasEnded = endedByDrop.getOrInsertComputed(bucket, () => isEndedByDrop(state, bucket));
+    return !hasEnded || notes().get(bucket)?.isUnconfirmed === true;
   };
 }
 

@@ -107,7 +107,7 @@ export class Lifecycle {
   stop(onStopped: () => void): void {
     const { local, incarnation } = this.deps;
     this.isStopped = true;
-    for (const service of [...this.services].reverse()) service.stop?.();
+    for (const service of this.services.toReversed()) service.stop?.();
     // The record of a clean stop must be the last write.
     local.merkle.stop(() => incarnation.hybridClock.stop(onStopped));
   }

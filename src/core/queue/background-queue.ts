@@ -135,7 +135,7 @@ export class BackgroundQueue {
     };
     waiting.pieces.add(piece);
     this.waiting.set(request, waiting);
-    this.callers.set(request.caller, (this.callers.get(request.caller) ?? new Set<Piece>()).add(piece));
+    this.callers.getOrInsertComputed(request.caller, () => new Set()).add(piece);
     this.cancelTimer ??= clock.after(0, () => this.beginSlice());
   }
 

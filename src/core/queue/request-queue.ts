@@ -252,9 +252,7 @@ export class RequestQueue {
   /** The levels that are numbers share one queue, since clients may name any number. */
   at(level: Level): LevelQueue {
     const name = typeof level === "number" ? "number" : level;
-    const queue = this.levels.get(name) ?? new LevelQueue(this.deps, this);
-    this.levels.set(name, queue);
-    return queue;
+    return this.levels.getOrInsertComputed(name, () => new LevelQueue(this.deps, this));
   }
 
   /** Begins all that waits, and lets nothing wait any more, because the node stops. */

@@ -219,8 +219,6 @@ export class Copying {
 
   private syncedPeersIn(placement: number, partition: number): SyncedPeers {
     const ofPlacement = this.syncedPeers[placement] as Map<number, SyncedPeers>;
-    const syncedPeers = ofPlacement.get(partition) ?? { synced: new Set(), ready: new Set() };
-    ofPlacement.set(partition, syncedPeers);
-    return syncedPeers;
+    return ofPlacement.getOrInsertComputed(partition, () => ({ synced: new Set(), ready: new Set() }));
   }
 }

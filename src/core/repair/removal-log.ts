@@ -25,8 +25,7 @@ export class RemovalLog {
   constructor(private readonly deps: { readonly clock: Clock; readonly log: Log }) {}
 
   add(removal: Removal, storageKey: Uint8Array): void {
-    const sum = this.sums.get(removal) ?? { records: 0, buckets: new Set() };
-    this.sums.set(removal, sum);
+    const sum = this.sums.getOrInsertComputed(removal, () => ({ records: 0, buckets: new Set() }));
     sum.records++;
     sum.buckets.add(publicNameOf(bucketIn(storageKey)));
     this.cancelFlush ??= this.deps.clock.after(INTERVAL_MS, () => this.flush());

@@ -95,7 +95,7 @@ export class HintStore {
 
   /** The number of hints, and the number of the last write in them. */
   get progress(): { readonly hints: number; readonly lastWrite: number } {
-    const hints = [...this.indexes.values()].reduce((sum, { count }) => sum + count, 0);
+    const hints = this.indexes.values().reduce((sum, { count }) => sum + count, 0);
     return { hints, lastWrite: this.writes };
   }
 

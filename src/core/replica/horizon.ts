@@ -45,7 +45,7 @@ export class FeedHorizon {
    * Records may have been lost or set back. Without a feed nothing is noted: a later journal raises the horizon itself.
    */
   onDoubt(): void {
-    if ([...this.ring.features.values()].some(({ feed }) => feed !== undefined)) this.raise();
+    if (this.ring.features.values().some(({ feed }) => feed !== undefined)) this.raise();
   }
 
   /** Takes over the horizon of a peer, if that is higher. */

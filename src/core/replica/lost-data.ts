@@ -79,19 +79,17 @@ export class LostData {
     const storageKey = storageKeyOf();
     const placement = placementIn(storageKey);
     const partition = partitionIn(storageKey, this.partitions);
-    return [...this.losses.values()].some(({ all }) => hasBit(all[placement] ?? NO_BYTES, partition));
+    return this.losses.values().some(({ all }) => hasBit(all[placement] ?? NO_BYTES, partition));
   }
 
   /** Whether `covers` is true for any record of a placement. */
   coversAnyOf(placement: number): boolean {
-    return (
-      this.summary.empty > 0 && [...this.losses.values()].some(({ all }) => countBits(all[placement] ?? NO_BYTES) > 0)
-    );
+    return this.summary.empty > 0 && this.losses.values().some(({ all }) => countBits(all[placement] ?? NO_BYTES) > 0);
   }
 
   /** Whether a majority of a partition's replicas was empty, so that even its ready replicas may lack writes. */
   mayLackWrites(placement: number, partition: number): boolean {
-    return [...this.losses.values()].some(({ majority }) => hasBit(majority[placement] ?? NO_BYTES, partition));
+    return this.losses.values().some(({ majority }) => hasBit(majority[placement] ?? NO_BYTES, partition));
   }
 
   /** Whether a loss was accepted at this time or later, so that a write of this time may have been part of it. */

@@ -116,7 +116,7 @@ export class SlotAssignment {
     for (const [partition, row] of before.entries()) {
       let slot = partition * this.group.replicas;
       const end = slot + this.group.replicas;
-      for (const member of [...row].sort((a, b) => excess(a) - excess(b))) {
+      for (const member of row.toSorted((a, b) => excess(a) - excess(b))) {
         if (slot < end && this.fits(slot, member)) this.slots[slot++] = member;
         else owned[member] = (owned[member] as number) - 1;
       }

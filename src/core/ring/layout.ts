@@ -208,7 +208,7 @@ function numbersOf(members: readonly LayoutMember[]): ReadonlyMap<NodeId, number
  * depend on the order of the input.
  */
 function withPlacements(previous: readonly Placement[], wanted: readonly Placement[]): Placement[] {
-  const added = [...wanted].sort((a, b) => compareText(replicationText(a), replicationText(b)));
+  const added = wanted.toSorted((a, b) => compareText(replicationText(a), replicationText(b)));
   const byText = new Map(added.map((placement) => [replicationText(placement), placement]));
   for (const placement of previous) byText.delete(replicationText(placement));
   return [...previous, ...byText.values()];

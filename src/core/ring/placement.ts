@@ -189,8 +189,7 @@ function groupOf(members: readonly Located[], replicas: number, partitions: numb
   const racks: number[][] = [];
   const rackOf = members.map(({ datacenter, rack }, member) => {
     const name = JSON.stringify([datacenter, rack]);
-    const number = numbers.get(name) ?? racks.push([]) - 1;
-    numbers.set(name, number);
+    const number = numbers.getOrInsertComputed(name, () => racks.push([]) - 1);
     racks[number]?.push(member);
     return number;
   });

@@ -49,8 +49,7 @@ export class AtMostOnce {
   }
 
   private isFirst(from: NodeId, { sender, number }: Serial): boolean {
-    const senders = this.windows.get(from) ?? new Map<bigint, Window>();
-    this.windows.set(from, senders);
+    const senders = this.windows.getOrInsertComputed(from, () => new Map());
     const known = senders.get(sender);
     if (known !== undefined) return known.add(number);
     const [oldest] = senders.keys();

@@ -30,7 +30,7 @@ export function readTlsFiles({ ca, cert, key }: TlsFiles, nowMs: number = Date.n
   if (authorityMs !== undefined && authorityMs < nowMs) {
     throw new Error(`the certificate authority in ${ca} has expired on ${dayOf(authorityMs)}; ${NEW_AUTHORITY}`);
   }
-  if (Date.parse(certificate.validTo) < nowMs) {
+  if (notAfterMs(certificate) < nowMs) {
     throw new Error(`the certificate ${cert} has expired on ${certificate.validTo}; \`murmur certs\` renews it`);
   }
   const spki = { type: "spki", format: "der" } as const;
@@ -80,8 +80,8 @@ export function isIssuer(authority: X509Certificate, certificate: X509Certificat
   return certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
 }
 
-export function notAfterMs({ validTo }: X509Certificate): number {
-  return Date.parse(validTo);
+export function notAfterMs({ validToDate }: X509Certificate): number {
+  return validToDate.getTime();
 }
 
 /** The day of a time in UTC, such as `2028-12-19`. */

@@ -36,8 +36,7 @@ export class SiblingWarnings {
     if (siblings < this.limits.siblingsWarn) return;
     const label = this.buckets.has(bucket) ? bucket : UNDECLARED;
     this.meter.count("murmur_siblings_warned_total", { bucket: label });
-    const warnings = this.warnings.get(label) ?? new OnceAMinute();
-    this.warnings.set(label, warnings);
+    const warnings = this.warnings.getOrInsertComputed(label, () => new OnceAMinute());
     if (warnings.count(this.nowMs()) === 0) return;
     const { siblingsMax } = this.limits;
     const sentence = `a key of bucket ${bucket} has ${siblings} siblings; more are refused at ${siblingsMax} (siblingsMax)`;

@@ -134,7 +134,7 @@ function problems(codes: readonly ProblemCode[]): Json {
   const texts = new Map<number, string[]>();
   for (const code of codes) {
     const { status, title } = PROBLEMS[code];
-    texts.set(status, [...(texts.get(status) ?? []), `${code}: ${title}.`]);
+    texts.getOrInsert(status, []).push(`${code}: ${title}.`);
   }
   const responses = [...texts].map(([status, lines]) => [status, { description: lines.join(" "), content }]);
   return { ...Object.fromEntries(responses), default: { description: "Any other error.", content } };

@@ -34,7 +34,7 @@ export function rememberingParser(
       lastLimits = limits;
     }
     const parsed = parseQuery(operation, text, bucket, limits);
-    remembered.set(bucket, (remembered.get(bucket) ?? new Map<string, Parsed>()).set(text, parsed));
+    remembered.getOrInsertComputed(bucket, () => new Map()).set(text, parsed);
     count++;
     return parsed;
   };

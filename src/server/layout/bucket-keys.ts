@@ -15,7 +15,7 @@ function keysAt(view: ClusterView, node: NodeId, name: string): "some" | "none" 
 
 /** A node that has or had keys in the present generation of the bucket. */
 export function holderOf(view: ClusterView, name: string): NodeId | undefined {
-  return [...view.reports.keys()].find((node) => keysAt(view, node, name) === "some");
+  return view.reports.keys().find((node) => keysAt(view, node, name) === "some");
 }
 
 /** Nodes of which one must tell before the bucket counts as empty; undefined if each partition has a replica that has. */

@@ -144,8 +144,7 @@ export async function awaitNewNodes(call: AtNode, ids: readonly NodeId[] = []): 
  * `choose` is called again whenever the cluster has changed meanwhile.
  */
 export function decide(call: Decider, choose: Choice): Promise<ClusterView | Problem> {
-  const queue = QUEUES.get(call.edge) ?? new ChangeQueue();
-  QUEUES.set(call.edge, queue);
+  const queue = QUEUES.getOrInsertComputed(call.edge, () => new ChangeQueue());
   // A socket that closes while its request waits no longer tells its address.
   const by = "by" in call ? call.by : operatorOf(call);
   return queue.add(() => decideNow(call, by, choose, queue));

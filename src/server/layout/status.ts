@@ -129,7 +129,7 @@ function changeOf(view: ClusterView, coming: Layout, isHeldUp: boolean): LayoutR
     begunAt: begun && new Date(begun.atMs).toISOString(),
     by: begun?.by,
     done,
-    copiedBytes: [...reports.values()].reduce((sum, { copiedBytes }) => sum + copiedBytes, 0),
+    copiedBytes: reports.values().reduce((sum, { copiedBytes }) => sum + copiedBytes, 0),
     leftMs:
       begun && done > 0 && !isHeldUp ? Math.max(0, Math.round(((nowMs - begun.atMs) * (1 - done)) / done)) : undefined,
     canCancel,

@@ -44,8 +44,7 @@ async function estimateOf(session: Session, db: number, samples: Map<string, Pro
   let expiring = 0;
   let totalMs = 0;
   for (const bucket of keyspace.bucketsWith(db, "")) {
-    if (!samples.has(bucket)) samples.set(bucket, sampleOf(session, bucket));
-    const sample = (await samples.get(bucket)) as Sample;
+    const sample = await samples.getOrInsertComputed(bucket, () => sampleOf(session, bucket));
     const names = keyspace.namesIn(db, bucket, sample.keys);
     const count = names.length * sample.weight;
     const timesMs = await inspect(session, db, names.slice(0, READ_KEYS_MAX), timeLeftMs);

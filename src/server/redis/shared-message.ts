@@ -43,11 +43,8 @@ const encoded = new WeakMap<PublishedMessage, string | SharedMessage>();
 
 /** The last item of a message's push, which is the same for all subscriptions and both protocols. */
 export function payloadOf(message: PublishedMessage): string | SharedMessage {
-  let payload = encoded.get(message);
-  if (payload === undefined) {
-    const text = encodeReply(bytesToMapKey(message.bytes), 2);
-    payload = text.length <= COPIED_BYTES_MAX ? text : new SharedMessage(Buffer.from(text, "latin1"));
-    encoded.set(message, payload);
-  }
-  return payload;
+  return encoded.getOrInsertComputed(message, ({ bytes }) => {
+    const text = encodeReply(bytesToMapKey(bytes), 2);
+    return text.length <= COPIED_BYTES_MAX ? text : new SharedMessage(Buffer.from(text, "latin1"));
+  });
 }

@@ -7,11 +7,11 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
-import { fileURLToPath } from "node:url";
+import { join } from "node:path";
 import { isNumber, onOwnMessage } from "../../machine/system/own-messages.js";
 import { type LoadRequest, NO_HEDGES, type OnEnded, type Sender } from "./sender.js";
 
-const RELAY = fileURLToPath(new URL("./floor-relay.js", import.meta.url));
+const RELAY = join(import.meta.dirname, "floor-relay.js");
 const BYTE = Buffer.from("x");
 const BROKEN = "connection";
 

@@ -2,14 +2,15 @@
  * Runs a load generator in a process of its own, so that its CPU time is measured separately and slows down neither the
  * store nor the caller.
  */
+
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
-import { fileURLToPath } from "node:url";
+import { join } from "node:path";
 import { hasTag, onOwnMessage } from "../../machine/system/own-messages.js";
 import type { LoadPlan } from "./plan.js";
 import type { LoadProgress, LoadReport } from "./report.js";
 
-const CHILD = fileURLToPath(new URL("./process-child.js", import.meta.url));
+const CHILD = join(import.meta.dirname, "process-child.js");
 
 export type LoadOrder = { readonly kind: "run"; readonly plan: LoadPlan } | { readonly kind: "stop" };
 

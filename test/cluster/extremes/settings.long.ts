@@ -1,9 +1,10 @@
 /** No setting of cluster.yaml reaches an assertion of a node. MURMUR_EXTREMES=1 gives each its own real cluster. */
+
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { availableParallelism } from "node:os";
+import { join } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { freePorts } from "../../../src/testing/processes.js";
 import { SeededRandom } from "../../../src/util/seeded-random.js";
@@ -14,7 +15,7 @@ import { clusterFile } from "./cluster.js";
 import { type Extreme, extremes, grouped, linesText, mayRun, parseAll, sampled, withSettings } from "./settings.js";
 import { FILE, simulateAll } from "./simulated.js";
 
-const CHILD = fileURLToPath(new URL("settings-child.js", import.meta.url));
+const CHILD = join(import.meta.dirname, "settings-child.js");
 const GROUP_SIZE = Number(process.env.MURMUR_EXTREMES ?? 60);
 
 /** A start or a stop would wait for so long. The simulated nodes have these too. */

@@ -16,7 +16,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { after, before, describe, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { newAuthority, newNodeCertificate } from "../../../src/cli/setup/certificates.js";
 import { CLIENT_LIMITS } from "../../../src/client/limits.js";
 import { eventually } from "../../eventually.js";
@@ -24,7 +23,7 @@ import { MAIN_FILE } from "../../process-cluster.js";
 import type { Question } from "./load.js";
 import { HostNetwork, networkTrouble } from "./network.js";
 
-const LOAD_FILE = fileURLToPath(new URL("load.js", import.meta.url));
+const LOAD_FILE = join(import.meta.dirname, "load.js");
 const HOSTS = ["h1", "h2", "h3", "h4", "h5"] as const;
 type Host = (typeof HOSTS)[number];
 interface Run {

@@ -1,5 +1,5 @@
 /** The types and calls that stale-replica.long.ts combines. A new type or call is one more row here. */
-import { fileURLToPath } from "node:url";
+import { join } from "node:path";
 import type { Redis } from "ioredis";
 import type { Bucket, MurmurClient } from "../../../src/client/client.js";
 import type { BucketSettings } from "../../../src/core/config/bucket-settings.js";
@@ -182,7 +182,7 @@ export const MATRIX: Readonly<Record<string, Row>> = {
   agreed: { ...ofValues({ writes: "agreed" }), firstReplica: "n1" },
   siblings: SIBLINGS,
   "full-siblings": { ...SIBLINGS, shared: (place) => put("one")(place).then(() => put("two")(place)) },
-  "merged-siblings": ofValues({ type: "siblings", merge: fileURLToPath(new URL("merge.js", import.meta.url)) }),
+  "merged-siblings": ofValues({ type: "siblings", merge: join(import.meta.dirname, "merge.js") }),
   counter: COUNTER,
   set: SET,
   map: MAP,

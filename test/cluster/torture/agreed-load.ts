@@ -260,8 +260,8 @@ function versionFault(history: readonly Noted[]): string | undefined {
 }
 
 function textOf(history: readonly Noted[]): string {
-  const lines = [...history]
-    .sort((a, b) => a.begin - b.begin)
+  const lines = history
+    .toSorted((a, b) => a.begin - b.begin)
     .map(({ begin, end, name, versionUs, had, hadNot, sets }) => {
       const effect = JSON.stringify({ had, hadNot, sets });
       return `${begin.toFixed(1)} to ${end.toFixed(1)}  ${name}  ${effect}  version ${versionUs}`;

@@ -46,7 +46,7 @@ class Search {
     history: readonly Operation[],
     private stepsLeft: number,
   ) {
-    this.operations = [...history].sort((a, b) => a.begin - b.begin);
+    this.operations = history.toSorted((a, b) => a.begin - b.begin);
     this.isDone = new Uint8Array(history.length);
   }
 

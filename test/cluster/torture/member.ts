@@ -4,14 +4,13 @@
  */
 import { cpSync, renameSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { loadClusterFile } from "../../../src/cluster-file/cluster-file.js";
 import type { ClusterConfig } from "../../../src/core/config/cluster.js";
 import type { TestNode } from "../../../src/testing/test-node.js";
 import { limitFileSize } from "../../failing-disks.js";
 import { releaseSyncs, slowSyncs, withSyncFaults } from "../../sync-faults.js";
 
-const NOTE_SYNCS = fileURLToPath(new URL("./note-syncs.js", import.meta.url));
+const NOTE_SYNCS = join(import.meta.dirname, "note-syncs.js");
 
 /** What a node needs to run an earlier release. */
 export interface EarlierRelease {

@@ -2,7 +2,7 @@
  * Flips one bit of a single store at a time and reads every row after each flip. A row may be correct, unreadable, or
  * missing. It must never be wrong.
  */
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { copyFileSync, mkdirSync, mkdtempDisposableSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
@@ -37,24 +37,21 @@ type Rows = ReadonlyMap<Uint8Array, Uint8Array>;
 
 export async function rotStore(flips: number, seed: number, format = NEW_STORE_FORMAT): Promise<StoreRot> {
   const random = new SeededRandom(seed);
-  const folder = mkdtempSync(join(tmpdir(), "murmur-rot-"));
+  using temporary = mkdtempDisposableSync(join(tmpdir(), "murmur-rot-"));
+  const folder = temporary.path;
   const sound = join(folder, "sound");
   const rotten = join(folder, "rotten");
   const rot: StoreRot = { flips, rowsRead: flips * ROWS, wrong: 0, damaged: 0, absent: 0, unopenable: 0, harmless: 0 };
-  try {
-    const rows = rowsOf();
-    await fill(createStore(sound, format), rows);
-    for (let flip = 0; flip < flips; flip++) {
-      rmSync(rotten, { recursive: true, force: true });
-      mkdirSync(rotten);
-      copyFileSync(join(sound, "store.db"), join(rotten, "store.db"));
-      flipBit(random, rotten);
-      for (const finding of await findingsIn(rotten, rows)) rot[finding]++;
-    }
-    return rot;
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
+  const rows = rowsOf();
+  await fill(createStore(sound, format), rows);
+  for (let flip = 0; flip < flips; flip++) {
+    rmSync(rotten, { recursive: true, force: true });
+    mkdirSync(rotten);
+    copyFileSync(join(sound, "store.db"), join(rotten, "store.db"));
+    flipBit(random, rotten);
+    for (const finding of await findingsIn(rotten, rows)) rot[finding]++;
   }
+  return rot;
 }
 
 function rowsOf(): Rows {

@@ -107,7 +107,7 @@ test("a read at EACH_QUORUM repairs owners that are behind in both datacenters",
   cluster.run(3000);
   const outcome = read(cluster, "n1", "EACH_QUORUM");
   assert.ok(outcome.ok);
-  assert.deepEqual([...outcome.repaired].sort(), ["n5", "n6"]);
+  assert.deepEqual(outcome.repaired.toSorted(), ["n5", "n6"]);
 });
 
 test("of two values written at LOCAL_QUORUM on both sides of a network partition, the lost one is listed once", () => {

@@ -59,7 +59,7 @@ testHistories<Counter, Facts>(counter, {
     },
     seenBy(after, { op: change }, seen) {
       if (change.kind === "add" || seen === undefined) return after;
-      const isAll = [...after.added.keys()].every((event) => after.gone.has(event));
+      const isAll = after.added.keys().every((event) => after.gone.has(event));
       return isAll ? { ...after, added: new Map([...after.added, ...seen.added]) } : seen;
     },
     check(counted, { added, gone }) {

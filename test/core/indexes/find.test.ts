@@ -81,7 +81,7 @@ for (const [kind, nodes, settings] of KINDS) {
       const query = drawQuery(random);
       const asked = { query, at: pick(random, cluster.ids), itemsMax: pick(random, [1, 3, 100]) };
       const found = cluster.items(asked).map(nameOf);
-      assert.deepEqual([...found].sort(), expected(query).sort(), JSON.stringify(query));
+      assert.deepEqual(found.toSorted(), expected(query).sort(), JSON.stringify(query));
       assert.deepEqual(cluster.items({ ...asked, isReverse: true }).map(nameOf), found.reverse());
     }
   });

@@ -132,8 +132,7 @@ export class Extremes {
 
   private changeBytes(declared: field.AnyField, name: string, bytes: Uint8Array): unknown {
     const { random } = this;
-    const seen = this.seen.get(name) ?? [];
-    this.seen.set(name, seen);
+    const seen = this.seen.getOrInsert(name, []);
     seen.push(bytes);
     const manner = below(random, 6);
     if (manner === 0 || bytes.length === 0) return this.extremeOf(declared, name);

@@ -7,7 +7,6 @@ import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from "node:
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, describe, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { StorageDamage } from "../../../src/core/ports.js";
 import { commitErrorOf, DiskBroken, StorageOpenError } from "../../../src/machine/storage/errors.js";
@@ -16,7 +15,7 @@ import { Deadline, eventually } from "../../eventually.js";
 import { barrier, commit, put, remove, text } from "./storage-harness.js";
 import { close, filesOf, headerOf, makeTemporaryDirectory, TIGHT_LIMITS, writeFiles } from "./storage-real.js";
 
-const CHILD = fileURLToPath(new URL("./storage-child.js", import.meta.url));
+const CHILD = join(import.meta.dirname, "storage-child.js");
 const root = makeTemporaryDirectory();
 after(() => rmSync(root, { recursive: true }));
 

@@ -5,7 +5,6 @@ import fs, { chmodSync, chownSync, cpSync, existsSync, mkdirSync, readdirSync, r
 import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import { after, afterEach, describe, mock, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { StorageDamage } from "../../../src/core/ports.js";
 import { DiskBroken, StorageOpenError } from "../../../src/machine/storage/errors.js";
 import { closeLast, connect } from "../../../src/machine/storage/open.js";
@@ -16,7 +15,7 @@ import { assertWhole, brokenStore, FOLDED, keyAt, open } from "./storage-broken.
 import { text } from "./storage-harness.js";
 import { close, headerOf, makeTemporaryDirectory } from "./storage-real.js";
 
-const CHILD = fileURLToPath(new URL("./storage-child.js", import.meta.url));
+const CHILD = join(import.meta.dirname, "storage-child.js");
 const root = makeTemporaryDirectory();
 after(() => rmSync(root, { recursive: true }));
 afterEach(() => {

@@ -5,12 +5,11 @@ import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { Deadline } from "../../eventually.js";
 import { assertWhole, brokenStore, open } from "./storage-broken.js";
 import { close, makeTemporaryDirectory } from "./storage-real.js";
 
-const CHILD = fileURLToPath(new URL("./storage-child.js", import.meta.url));
+const CHILD = join(import.meta.dirname, "storage-child.js");
 const root = makeTemporaryDirectory();
 after(() => rmSync(root, { recursive: true }));
 

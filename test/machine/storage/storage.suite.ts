@@ -250,7 +250,7 @@ function scanTests(check: Check): void {
 
   check("a scan is in order of unsigned bytes, from its start up to its end", async (harness) => {
     const { storage } = harness;
-    for (const key of [...keys].reverse()) commit(storage, [{ key, value: key }]);
+    for (const key of keys.toReversed()) commit(storage, [{ key, value: key }]);
     await harness.settle();
     assert.deepEqual(
       keysOf(storage, bytes(), LAST, 100),

@@ -150,7 +150,7 @@ test("every route takes the tokens of its row, and refuses all others", () => {
   const operations = Object.entries(paths).flatMap(([path, item]) =>
     Object.keys(item).flatMap((method) => (method === "parameters" ? [] : `${method} ${path}`)),
   );
-  assert.deepEqual([...operations].sort(), Object.keys(ALLOWED).sort(), "each route needs a row here");
+  assert.deepEqual(operations.toSorted(), Object.keys(ALLOWED).sort(), "each route needs a row here");
   const access = openAccess();
   for (const operation of operations) {
     const [method, template] = operation.split(" ") as [string, string];

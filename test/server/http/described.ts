@@ -71,8 +71,7 @@ export class Described {
 
   /** `isClosed`: fields without a description are errors too. */
   private check(label: string, schema: Json, value: unknown, isClosed: boolean): void {
-    const validate = this.validators.get(schema) ?? this.compile(schema, isClosed);
-    this.validators.set(schema, validate);
+    const validate = this.validators.getOrInsertComputed(schema, () => this.compile(schema, isClosed));
     assert.ok(validate(value), `${label}: ${this.ajv.errorsText(validate.errors)}: ${JSON.stringify(value)}`);
   }
 

@@ -135,7 +135,7 @@ test("a new certificate is used without a restart, and a faulty one is not", asy
   assert.notEqual(await serial(), first);
   assert.equal(
     made.meter.value("murmur_certificate_expires_seconds"),
-    Date.parse(new X509Certificate(readFileSync(files.cert)).validTo) / 1000,
+    new X509Certificate(readFileSync(files.cert)).validToDate.getTime() / 1000,
   );
   await edge.stop();
 });

@@ -32,24 +32,20 @@ export const LOCKS: Lesson = {
           answer: 1,
           action: "Take the lock twice",
           async run() {
-            const db = new MurmurClient({ nodes: lab.target.urls, timeoutMs: 10_000 });
+            await using db = new MurmurClient({ nodes: lab.target.urls, timeoutMs: 10_000 });
             const take = async (at: string) => {
               const { token } = await db.bucket("locks").lock(name, { ttl: TTL, waitMs: 30_000 });
               const request = `locks.lock('${name}', { ttl: '${TTL}' })`;
               lab.exchanges.push({ at, request, answer: `token ${token}`, isRefused: false });
               return token;
             };
-            try {
-              const ada = await take("Ada");
-              const startedMs = performance.now();
-              tokens = { ada, ben: await take("Ben") };
-              expect(tokens.ben > ada, "the later holder has the higher token");
-              return {
-                words: `He has got it after ${ms(performance.now() - startedMs)}. Now both believe that they hold it. Each has a token with it, and Ben’s is higher.`,
-              };
-            } finally {
-              await db.close();
-            }
+            const ada = await take("Ada");
+            const startedMs = performance.now();
+            tokens = { ada, ben: await take("Ben") };
+            expect(tokens.ben > ada, "the later holder has the higher token");
+            return {
+              words: `He has got it after ${ms(performance.now() - startedMs)}. Now both believe that they hold it. Each has a token with it, and Ben’s is higher.`,
+            };
           },
         },
         {

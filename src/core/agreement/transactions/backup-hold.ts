@@ -63,7 +63,7 @@ export class BackupHold {
 
   /** The nodes whose snapshots the present hold waits for, or the last one has waited for in vain. */
   get missing(): NodeId[] {
-    return [...this.awaited].filter((node) => !this.opened.has(node));
+    return [...this.awaited.difference(this.opened)];
   }
 
   /**

@@ -156,13 +156,7 @@ function joinEqualLists(lists: readonly KeyList[]): Candidate[] | undefined {
 }
 
 function joinAnyLists(lists: readonly KeyList[]): Candidate[] {
-  const copiesByKey = new Map<string, ScannedKey[]>();
-  for (const key of lists.flat()) {
-    const mapKey = bytesToMapKey(key.storageKey);
-    const copies = copiesByKey.get(mapKey);
-    if (copies === undefined) copiesByKey.set(mapKey, [key]);
-    else copies.push(key);
-  }
+  const copiesByKey = Map.groupBy(lists.flat(), ({ storageKey }) => bytesToMapKey(storageKey));
 
   const candidates = [...copiesByKey.values()].map((copies): Candidate => {
     const first = copies[0] as ScannedKey;

@@ -102,7 +102,7 @@ export function mattersTo<Inner>(inner: InnerLattice<Inner>, lasting: Inner, val
 /** Whether one part knows of changes in the other: it has removed them, or has the same change with an id. */
 export function shareActors<Inner>(inner: InnerLattice<Inner>, a: Inner, b: Inner): boolean {
   const actors = actorsIn(inner.contextOf(a));
-  return [...actorsIn(inner.contextOf(b))].some((actor) => actors.has(actor));
+  return !actorsIn(inner.contextOf(b)).isDisjointFrom(actors);
 }
 
 export function actorsIn({ vector, dots }: Context): Set<bigint> {

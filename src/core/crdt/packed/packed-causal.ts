@@ -101,9 +101,7 @@ export function packedCausal<Inner extends DotStore>(type: CausalType<Inner>, by
 
   function viewInParts(state: MaybePacked<State<Inner>, Entry<Inner>>, nowMs: number): View {
     if (!(state instanceof PackedState)) return newView(new PackedState(packing, lattice.encode(state)), nowMs);
-    const view = views.get(state) ?? newView(state, nowMs);
-    views.set(state, view);
-    return view;
+    return views.getOrInsertComputed(state, () => newView(state, nowMs));
   }
 
   function newView(packed: Packed<Inner>, nowMs: number): View {
@@ -291,11 +289,8 @@ function entriesWithDotsOf(renamings: readonly Renaming[]): Concerns {
 function joinConcerns(all: readonly Concerns[]): Concerns {
   return (list) => {
     const needs = new Map<number, Concern[]>();
-    for (const [index, concern] of all.flatMap((concerns) => [...concerns(list)])) {
-      const known = needs.get(index);
-      if (known === undefined) needs.set(index, [concern]);
-      else known.push(concern);
-    }
+    for (const [index, concern] of all.flatMap((concerns) => [...concerns(list)]))
+      needs.getOrInsert(index, []).push(concern);
     const joined = (concerns: Concern[]): Concern =>
       concerns.every((each) => typeof each === "function") ? joinConcerns(concerns) : "whole";
     return new Map([...needs].map(([index, concerns]) => [index, joined(concerns)]));

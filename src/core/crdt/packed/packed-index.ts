@@ -175,7 +175,7 @@ export class IndexReuse {
     const { categories, earliestAt, size } = this.earlier.index;
     built.size += size - this.droppedSize;
     // The entry that stood for a category or for the earliest time is gone, and a taken entry may be like it.
-    const hasAllCategories = [...categories.keys()].every((category) => built.categories.has(category));
+    const hasAllCategories = categories.keys().every((category) => built.categories.has(category));
     return this.isWorthwhile && hasAllCategories && (earliestAt < 0 || built.earliestAt >= 0);
   }
 

@@ -59,7 +59,7 @@ export class DeadRecords {
 
   get count(): number {
     const { batchedRecords } = this.deps.schedule.progress;
-    return [...this.counted.values()].reduce((sum, { entries }) => sum + entries, batchedRecords);
+    return this.counted.values().reduce((sum, { entries }) => sum + entries, batchedRecords);
   }
 
   /** Counts entries that have become due, in at most so many full scans. Throws StorageDamage. */

@@ -266,9 +266,8 @@ export class Schedule {
     const byReplicas = new Map<string, Lane>();
     const laneWith = (replicas: readonly NodeId[]) => {
       if (replicas[0] !== this.deps.ring.self) return undefined;
-      const name = [...replicas].sort().join();
-      if (!byReplicas.has(name)) byReplicas.set(name, { number: byReplicas.size, replicas });
-      return byReplicas.get(name);
+      const name = replicas.toSorted().join();
+      return byReplicas.getOrInsert(name, { number: byReplicas.size, replicas });
     };
     this.layout = layout;
     this.laneOf = layout.owners.map((partitions) => partitions.map(laneWith));

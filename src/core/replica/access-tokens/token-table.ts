@@ -126,7 +126,7 @@ function encode({ lines, revokedIds }: Tokens): Uint8Array {
   const writer = new Writer().u8(RECORD_FORMAT);
   for (const texts of [lines, revokedIds]) {
     writer.u32(texts.length);
-    for (const text of [...texts].sort()) writer.text(text);
+    for (const text of texts.toSorted()) writer.text(text);
   }
   return writer.finish();
 }

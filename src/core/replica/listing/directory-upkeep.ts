@@ -114,8 +114,7 @@ export class DirectoryUpkeep implements Job {
   /** A listing of the bucket has read these records. */
   onListed(bucket: string, records: readonly StoreEntry[]): void {
     if (!this.isLarge(bucket)) return;
-    const counts = this.listed.get(bucket) ?? { read: 0, own: 0 };
-    this.listed.set(bucket, counts);
+    const counts = this.listed.getOrInsertComputed(bucket, () => ({ read: 0, own: 0 }));
     counts.read += records.length;
     for (const { key } of records) if (bucketIn(key) === bucket) counts.own++;
     if (counts.read < LARGE_SCANS * this.deps.limits.scanRowsMax) return;

@@ -92,12 +92,7 @@ export class LeafCheck implements TreeWatcher {
   areTrue(first: number, end: number, records: readonly StoreEntry[]): boolean {
     if (!this.merkle.isUpToDate) return true;
     const sums = new Map<number, Sum>();
-    for (const { key, value } of records) {
-      const leaf = this.numberOf(key);
-      const sum = sums.get(leaf) ?? newSum();
-      addRecord(sum, value);
-      sums.set(leaf, sum);
-    }
+    for (const { key, value } of records) addRecord(sums.getOrInsertComputed(this.numberOf(key), newSum), value);
     // If both totals are the same too, all leaves without records are empty.
     const read = newSum();
     const kept = newSum();

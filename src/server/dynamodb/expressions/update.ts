@@ -20,7 +20,7 @@ export function createsItem({ actions }: Update): boolean {
 }
 
 function writesValue(node: PathTree<Action> | Action): boolean {
-  return node instanceof Map ? [...node.values()].some(writesValue) : node.kind === "SET" || node.kind === "ADD";
+  return node instanceof Map ? node.values().some(writesValue) : node.kind === "SET" || node.kind === "ADD";
 }
 
 /** For an item that does not exist, `before` is its key. The caller checks the size of the result. */

@@ -131,7 +131,7 @@ export function collectionMetricsOf(
   for (const { table, given } of actions) {
     if (table.indexes.every(({ isGlobal }) => isGlobal)) continue;
     const metrics = { ItemCollectionKey: pick(given, [table.partitionKey.name]), SizeEstimateRangeGB: [0, 1] };
-    byTable.set(table.name, (byTable.get(table.name) ?? new Map()).set(JSON.stringify(metrics), metrics));
+    byTable.getOrInsertComputed(table.name, () => new Map()).set(JSON.stringify(metrics), metrics);
   }
   if (byTable.size === 0) return undefined;
   return Object.fromEntries(Array.from(byTable, ([name, metrics]) => [name, [...metrics.values()]]));

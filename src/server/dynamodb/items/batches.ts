@@ -119,7 +119,7 @@ export async function batchWriteItem(changes: Changes, input: Input, call: Opera
     if (result.status === "fulfilled")
       await slices.run(() => capacity?.addWrite(action.table, result.value[0]?.before, result.value[0]?.after));
     else if (++failures === writes.length || !(result.reason instanceof DynamoError)) throw result.reason;
-    else unprocessed.set(name, [...(unprocessed.get(name) ?? []), request]);
+    else unprocessed.getOrInsert(name, []).push(request);
   }
   return {
     UnprocessedItems: Object.fromEntries(unprocessed),

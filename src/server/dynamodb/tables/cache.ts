@@ -32,9 +32,7 @@ export class TableCache {
   /** Reads a table that `cached` has just missed. Concurrent requests share one read. */
   load(name: string): Promise<Definition | undefined> {
     const { loading, tables } = this;
-    const load = loading.get(name) ?? this.read(name, tables).finally(() => loading.delete(name));
-    loading.set(name, load);
-    return load;
+    return loading.getOrInsertComputed(name, () => this.read(name, tables).finally(() => loading.delete(name)));
   }
 
   private async read(name: string, tables: Map<string, Definition>): Promise<Definition | undefined> {

@@ -19,7 +19,7 @@ type Keys = Pick<TableIndex, "partitionKey" | "sortKey">;
 export function typesOf(definitions: AttributeDefinitions): Types {
   const types = new Map(definitions.map((each) => [each.AttributeName, each.AttributeType]));
   if (types.size < definitions.length) throw invalid("Cannot have two attributes with the same name");
-  if ([...types.keys()].some((name) => /\p{Surrogate}/u.test(name))) {
+  if (types.keys().some((name) => /\p{Surrogate}/u.test(name))) {
     throw invalidParameter("The name of a key attribute has half of a surrogate pair");
   }
   return types;

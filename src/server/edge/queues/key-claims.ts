@@ -82,13 +82,10 @@ export class KeyClaims {
     if (claim.keys.length === 0) return;
     const lapseMs = Math.min(CLAIM_MS_MAX, this.limits.requestDeadlineMs / 2);
     const timer = setTimeout(() => this.drop(claim.id), lapseMs);
-    let end = (): void => {};
-    const ended = new Promise<void>((resolve) => {
-      end = resolve;
-    }).then(() => clearTimeout(timer));
-    const held: Held = { ...claim, ended, end };
+    const { promise, resolve: end } = Promise.withResolvers<void>();
+    const held: Held = { ...claim, ended: promise.then(() => clearTimeout(timer)), end };
     this.byId.set(claim.id, held);
-    for (const key of claim.keys) this.byKey.set(key, (this.byKey.get(key) ?? new Set<Held>()).add(held));
+    for (const key of claim.keys) this.byKey.getOrInsertComputed(key, () => new Set()).add(held);
   }
 
   private drop(id: string): void {

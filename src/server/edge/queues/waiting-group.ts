@@ -15,8 +15,7 @@ export abstract class WaitingGroup<Member extends GroupMember> {
   bytes = 0;
   protected readonly members: Member[] = [];
   private freeKeys = 0;
-  private onEnded: (() => void) | undefined;
-  private ended: Promise<void> | undefined;
+  private ended: PromiseWithResolvers<void> | undefined;
 
   /** Groups stand in all queues in the order of their numbers, so no two wait for each other. */
   constructor(readonly number: number) {}
@@ -29,10 +28,8 @@ export abstract class WaitingGroup<Member extends GroupMember> {
   take(): Promise<void> {
     this.freeKeys++;
     if (this.hasBegun) return this.run();
-    this.ended ??= new Promise((resolve) => {
-      this.onEnded = resolve;
-    });
-    return this.ended;
+    this.ended ??= Promise.withResolvers();
+    return this.ended.promise;
   }
 
   /** Makes up to `count` changes from the first on, and takes them out of `members`. */
@@ -54,7 +51,7 @@ export abstract class WaitingGroup<Member extends GroupMember> {
         else for (const { reject } of members.splice(0, count)) reject(thrown);
       }
     }
-    this.onEnded?.();
+    this.ended?.resolve();
   }
 
   private refuseLate(): void {

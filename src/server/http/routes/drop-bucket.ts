@@ -85,6 +85,6 @@ async function spread(call: Decider, bucket: string): Promise<void> {
     const least = awaited ?? positionOf(state);
     awaited = least;
     const view = await localViewOf(call);
-    if (view instanceof Problem || ![...view.reports.values()].some(({ position }) => isLater(least, position))) return;
+    if (view instanceof Problem || !view.reports.values().some(({ position }) => isLater(least, position))) return;
   }
 }

@@ -136,7 +136,7 @@ export function queryOf(route: Route, target: string, limits: Limits): Record<st
   const parameters = parametersOf(route);
   const names = parameters.map(([name]) => name);
   const given = new URLSearchParams(splitTarget(target).queryText);
-  const unknown = [...given.keys()].find((name) => !names.includes(name));
+  const unknown = given.keys().find((name) => !names.includes(name));
   if ((names.length > 0 || route.destroys) && unknown !== undefined && !route.ignoresOtherParameters) {
     const known = names.join(", ").replace(/, (?=\w+$)/, " and ");
     return badRequest(`${subjectOf(route)} takes no parameter${known && ` but ${known}`}`).about({

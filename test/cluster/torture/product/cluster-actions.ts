@@ -153,7 +153,7 @@ export async function upgrade(operator: Operator): Promise<void> {
 export async function addNode(operator: Operator): Promise<void> {
   const { site, random } = operator;
   const { cluster } = site;
-  const node = [...cluster.members.keys()].find((id) => !cluster.ids.includes(id));
+  const node = cluster.members.keys().find((id) => !cluster.ids.includes(id));
   if (node === undefined) return removeNode(operator);
   const member = happens(random, SHARES.replaced) ? pick(random, cluster.ids) : undefined;
   operator.say(`${node} joins${member === undefined ? "" : ` in the place of ${member}`}`);

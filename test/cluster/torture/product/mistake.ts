@@ -13,7 +13,7 @@ export function recordsOf(exported: string): Records {
   const records = new Map<string, Item[]>();
   for (const item of itemsOfExport(exported)) {
     const record = slotOf(item.key, item.sort);
-    records.set(record, [...(records.get(record) ?? []), item]);
+    records.getOrInsert(record, []).push(item);
   }
   return records;
 }

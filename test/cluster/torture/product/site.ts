@@ -127,9 +127,9 @@ export class Site {
 
   /** The doors of a node for the operator. */
   doorsOf(id: string): Doors {
-    const doors = this.operatorDoors.get(id) ?? this.doors(`operator at ${id}`, { url: this.cluster.member(id).url });
-    this.operatorDoors.set(id, doors);
-    return doors;
+    return this.operatorDoors.getOrInsertComputed(id, () =>
+      this.doors(`operator at ${id}`, { url: this.cluster.member(id).url }),
+    );
   }
 
   anyDoors(random: Random): Doors {

@@ -146,7 +146,7 @@ test("every item is in exactly one write, there are as few writes as possible, a
       const onces = batchWrites(asked);
       const items = onces.flatMap((once) => once.items);
       assert.deepEqual(
-        [...items].sort((a, b) => a - b),
+        items.toSorted((a, b) => a - b),
         asked.map((_, index) => index),
       );
       for (const once of onces) check(once, asked);

@@ -403,7 +403,7 @@ test("a prefix lists exactly its keys, whatever the size of the pages", () => {
   const others = Array.from({ length: 300 }, (_, index) => `user:${index}`);
   put(cluster, "n1", [...wanted, ...others, "tmp", "tm", "atmp:"]);
   for (const keysMax of [1, 7, 20]) {
-    assert.deepEqual(listAll(cluster, "n2", { keysMax, prefix: utf8("tmp:") }).sort(), [...wanted].sort());
+    assert.deepEqual(listAll(cluster, "n2", { keysMax, prefix: utf8("tmp:") }).sort(), wanted.toSorted());
   }
   assert.deepEqual(listAll(cluster, "n2", { prefix: utf8("nothing") }), []);
 });

@@ -162,7 +162,7 @@ function explore(inner: Lattice<unknown>, steps: readonly Step[], rules: Rules =
     }
   }
   assert.ok(
-    [...worlds.values()].some(({ floorUs }) => floorUs > 0),
+    worlds.values().some(({ floorUs }) => floorUs > 0),
     "ids were forgotten",
   );
   return undefined;

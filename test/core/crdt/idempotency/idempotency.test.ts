@@ -62,7 +62,7 @@ function oracle<State>(check: (state: State, left: readonly Op[]) => void): Orac
     join,
     change(facts, change, seen) {
       const name = changeName(change);
-      if ([...facts.copies.values()].some((copy) => copy.change === name)) return facts;
+      if (facts.copies.values().some((copy) => copy.change === name)) return facts;
       const { op, stamp } = change;
       const takes = op.kind === "add" ? undefined : op.kind === "delete" ? (seen ?? facts) : seen;
       const taken = new Set([...facts.taken, ...(takes?.copies.keys() ?? []), ...(takes?.taken ?? [])]);
@@ -154,7 +154,7 @@ testHistories<typeof sets.bottom, SetFacts>(sets, {
     join: joinSets,
     change(facts, change, client) {
       const name = changeName(change);
-      if ([...facts.copies.values()].some((copy) => copy.change === name)) return facts;
+      if (facts.copies.values().some((copy) => copy.change === name)) return facts;
       const { op, stamp } = change;
       const { add, remove } = op.kind === "edit-set" ? op : { add: [], remove: ELEMENTS };
       const seenByClient = op.kind === "delete" ? (client?.seen ?? []) : [];

@@ -97,7 +97,7 @@ testHistories<typeof maps.bottom, SetFacts>(maps, {
     join: joinSets,
     change(facts, change, client) {
       const name = changeName(change);
-      if ([...facts.copies.values()].some((copy) => copy.change === name)) return facts;
+      if (facts.copies.values().some((copy) => copy.change === name)) return facts;
       const { add, replace, remove } = partsOf(change.op as EditMap);
       const copy = nameOf(change.stamp);
       // An edit with an id may be applied again, late: it replaces nothing that its client has not seen.
