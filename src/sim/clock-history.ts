@@ -128,8 +128,7 @@ export class ClockHistory implements RunTime {
   }
 
   private spansOf(node: NodeId): Span[] {
-    if (!this.spans.has(node)) this.spans.set(node, []);
-    return this.spans.get(node) as Span[];
+    return this.spans.getOrInsert(node, []);
   }
 }
 

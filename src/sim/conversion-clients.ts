@@ -99,8 +99,7 @@ export class ConversionClients {
   private targetAt(node: NodeId, key: string): Target {
     const { config, ring } = this.host.cluster.member(node);
     const name = `${key} of ${storedNameOf(ring.topology.drops, CONVERTED_BUCKET)}`;
-    const history = this.histories.get(name) ?? new KeyHistory();
-    this.histories.set(name, history);
+    const history = this.histories.getOrInsertComputed(name, () => new KeyHistory());
     const request = { ...requestFor(key), bucket: CONVERTED_BUCKET, checkedAtVersion: ring.topologyVersion };
     return { name, node, request, history, isAgreed: config.buckets.get(CONVERTED_BUCKET)?.isAgreed === true };
   }

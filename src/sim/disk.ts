@@ -196,7 +196,7 @@ export class SimDisk {
   }
 
   private noteUndo(entries: ReadonlyMap<string, Write>): void {
-    this.unsynced.push(new Map([...entries.keys()].map((mapKey) => [mapKey, this.entries.get(mapKey)])));
+    this.unsynced.push(new Map(entries.keys().map((mapKey) => [mapKey, this.entries.get(mapKey)])));
     if (this.unsynced.length > UNSYNCED_GROUPS_MAX) this.unsynced.shift();
   }
 

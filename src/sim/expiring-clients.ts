@@ -8,7 +8,7 @@
 
 import type { BucketConfig } from "../core/config/cluster.js";
 import type { Level } from "../core/config/limits.js";
-import type { ReadOutcome, ReadRequest, WriteOutcome } from "../core/coordinator/requests.js";
+import type { WriteOutcome } from "../core/coordinator/requests.js";
 import { changeIdOf } from "../core/coordinator/update.js";
 import { EMPTY_CONTEXT } from "../core/crdt/causal-context.js";
 import { type Content, hasValue } from "../core/crdt/lattice.js";
@@ -17,9 +17,9 @@ import type { NodeId } from "../core/ports.js";
 import { textOf } from "../util/bytes.js";
 import { happens, pick, shuffled } from "../util/seeded-random.js";
 import { keyOf } from "./cells.js";
-import { dueWrites, possibleWrites, type SlidingWrite } from "./checkers/sliding-keys.js";
+import { dueWrites, possibleWrites, type SlidingRead, type SlidingWrite } from "./checkers/sliding-keys.js";
 import type { ClientHost } from "./client-host.js";
-import { slidingReadOf } from "./redis-clients.js";
+import { PADDING, SlidingClients, type SlidingKey, TIMEOUT_MS } from "./sliding-clients.js";
 import { failureText } from "./trace.js";
 
 const TYPES = ["counter", "set", "map"] as const;
@@ -36,35 +36,25 @@ interface Write extends SlidingWrite {
   keptUntilMs: number;
 }
 
-interface Key {
-  /** The number by which loss-history.ts knows the key. No script uses it. */
-  readonly number: number;
+interface Key extends SlidingKey {
   readonly type: Type;
-  readonly ttlMs: number;
   readonly writes: Write[];
-  pausedUntilMs: number;
 }
 
 const FIRST_NUMBER = 1_700_000;
 /** The last is longer than trusted clocks can differ, so a clock that is stepped beyond it must erase nothing. */
 const TTLS_MS = [1500, 3000, 40_000];
 const PAUSE_MS = 5000;
-const TIMEOUT_MS = 400;
-const LAST_TIMEOUT_MS = 5000;
 const LEVELS: readonly Level[] = ["QUORUM", "QUORUM", "QUORUM", "ONE", "ONE", "LOCAL_QUORUM"];
 const KINDS: readonly Write["kind"][] = ["plain", "plain", "with an id", "touch"];
-/** The elements are so long that a few of them make a collection stay in its bytes. */
-const PADDING = " ".repeat(100);
 
-export class ExpiringClients {
-  readonly keys: readonly Key[];
-  private calls = 0;
-
-  constructor(private readonly host: ClientHost) {
-    this.keys = shuffled(host.random, TYPES).map((type, index) => {
-      const ttlMs = TTLS_MS[index] as number;
-      return { number: FIRST_NUMBER + index, type, ttlMs, writes: [], pausedUntilMs: 0 };
+export class ExpiringClients extends SlidingClients<Key> {
+  constructor(host: ClientHost) {
+    const keys = shuffled(host.random, TYPES).map((type, index) => {
+      const names = { number: FIRST_NUMBER + index, bucket: bucketOf(type), title: `expiring ${type}` };
+      return { ...names, type, ttlMs: TTLS_MS[index] as number, writes: [], pausedUntilMs: 0 };
     });
+    super(host, keys);
   }
 
   /** Begins a call on any key. */
@@ -77,29 +67,6 @@ export class ExpiringClients {
     if (happens(random, 0.005)) key.pausedUntilMs = nowMs + PAUSE_MS;
     if (nowMs < key.pausedUntilMs) return;
     this.write(key, node, pick(random, LEVELS));
-  }
-
-  /** Reads each key from all its replicas, which also finds damaged copies. Returns the first failure, if any. */
-  readAll(): string | undefined {
-    const { cluster } = this.host;
-    let failure: string | undefined;
-    for (const key of this.keys) {
-      const node = cluster.memberFor(key.number);
-      const [name, begunMs] = [this.nameOf("read", key, node, "ALL"), cluster.clock.wallMs()];
-      const outcome = cluster.read(node, { ...this.readOf(key, "ALL"), timeoutMs: LAST_TIMEOUT_MS });
-      this.check(key, name, "ALL", begunMs, outcome);
-      if (!outcome.ok) failure ??= failureText(name, outcome);
-    }
-    return failure;
-  }
-
-  private nameOf(kind: string, { type }: Key, node: NodeId, level: Level): string {
-    return `${kind} ${++this.calls} of the expiring ${type} ${level} at ${node}`;
-  }
-
-  private readOf({ number, type }: Key, level: Level): ReadRequest {
-    const { hedge } = this.host;
-    return { bucket: bucketOf(type), key: keyOf(number), level, timeoutMs: TIMEOUT_MS, hedge, readRepair: true };
   }
 
   private write(key: Key, node: NodeId, level: Level): void {
@@ -115,7 +82,7 @@ export class ExpiringClients {
       if (!outcome.ok || outcome.view === undefined || !hasValue(outcome.view)) return;
       write.acknowledged = { atMs: cluster.clock.wallMs(), isByMajority: level === "QUORUM" };
       if (level !== "QUORUM") return;
-      for (const earlier of this.dueAt(key, level, begunMs))
+      for (const earlier of this.dueAt(key, this.endingRead(level, begunMs)))
         earlier.keptUntilMs = Math.max(earlier.keptUntilMs, deadlineMs);
     });
   }
@@ -135,7 +102,7 @@ export class ExpiringClients {
     const expiry = { atMs: Math.floor(cluster.clock.wallMs()) + key.ttlMs, isDefault: false };
     const op: Op = write.kind === "touch" ? { kind: "touch", expiry } : opOf(key.type, write.name, expiry);
     const id = write.kind === "with an id" ? changeIdOf(write.name, op) : undefined;
-    const request = { bucket: bucketOf(key.type), key: keyOf(key.number), level, timeoutMs: TIMEOUT_MS, op, id };
+    const request = { bucket: key.bucket, key: keyOf(key.number), level, timeoutMs: TIMEOUT_MS, op, id };
     cluster.member(node).write({ ...request, context: EMPTY_CONTEXT }, (outcome) => {
       const name = `${write.name.trim()} until ${expiry.atMs}`;
       say(outcome.ok ? `${name}: ok` : failureText(name, outcome));
@@ -143,29 +110,19 @@ export class ExpiringClients {
     });
   }
 
-  private read(key: Key, node: NodeId, level: Level): void {
-    const { cluster } = this.host;
-    if (!this.host.serves(node)) return;
-    const [name, begunMs] = [this.nameOf("read", key, node, level), cluster.clock.wallMs()];
-    cluster.member(node).read(this.readOf(key, level), (outcome) => this.check(key, name, level, begunMs, outcome));
-  }
-
-  /** The changes that a read must show, if it has begun at `begunMs` and ends now. */
-  private dueAt({ writes }: Key, level: Level, begunMs: number): Write[] {
-    const read = slidingReadOf(this.host, level, begunMs, TIMEOUT_MS);
+  /** The changes that a read must show. */
+  private dueAt({ writes }: Key, read: SlidingRead): Write[] {
     const isDue = (write: Write) => dueWrites([{ ...write, deadlineMs: write.keptUntilMs }], read).length > 0;
     return writes.filter((write) => write.kind !== "touch" && isDue(write));
   }
 
-  private check(key: Key, name: string, level: Level, begunMs: number, outcome: ReadOutcome): void {
-    if (!outcome.ok) return;
+  protected check(key: Key, name: string, read: SlidingRead, content: Content | undefined): void {
     const { checks, violations, losses, say } = this.host;
-    const [content] = outcome.view.contents;
     const { count, names } = shownIn(key.type, content);
     say(`${name}: ${count} until ${content?.expiresAtMs}`);
     const isLostSince = (era: number) => losses.hasLostCopy(key.number, era);
 
-    const due = this.dueAt(key, level, begunMs);
+    const due = this.dueAt(key, read);
     const missing = names && due.find((write) => !names.includes(write.name));
     if (due[0] && checks.count("expiringKept", isLostSince(due[0].era)) && (count < due.length || missing)) {
       const detail = `${count} of at least ${due.length} changes${missing ? `, without ${missing.name.trim()}` : ""}`;
@@ -173,7 +130,7 @@ export class ExpiringClients {
     }
 
     if (content === undefined || !checks.count("expiringGone", isLostSince(0))) return;
-    const inChain = possibleWrites(key.writes, slidingReadOf(this.host, level, begunMs, TIMEOUT_MS)) as Write[];
+    const inChain = possibleWrites(key.writes, read) as Write[];
     const possible = inChain.filter(({ kind }) => kind !== "touch");
     const expired = names?.find((each) => !possible.some((write) => write.name === each));
     if (count > possible.length || expired !== undefined) {

@@ -28,7 +28,7 @@ export function differingRecord(
   for (const [node, nodeRecords] of stored) {
     for (const { key, value } of nodeRecords) {
       const name = bytesToMapKey(key);
-      records.set(name, (records.get(name) ?? new Map()).set(node, value));
+      records.getOrInsertComputed(name, () => new Map()).set(node, value);
     }
   }
   for (const [name, values] of records) {

@@ -39,11 +39,7 @@ export class SimMeter implements Meter {
   }
 
   private seriesOf(name: string): Map<string, number> {
-    const known = this.values.get(name);
-    if (known !== undefined) return known;
-    const series = new Map<string, number>();
-    this.values.set(name, series);
-    return series;
+    return this.values.getOrInsertComputed(name, () => new Map());
   }
 }
 

@@ -8,29 +8,25 @@
 
 import type { BucketConfig } from "../core/config/cluster.js";
 import type { Level } from "../core/config/limits.js";
-import type { ReadOutcome, ReadRequest } from "../core/coordinator/requests.js";
 import { EMPTY_CONTEXT } from "../core/crdt/causal-context.js";
+import type { Content } from "../core/crdt/lattice.js";
 import { type Edit, type Value, type ValueType, valueIn } from "../core/crdt/redis/redis-value.js";
 import type { NodeId } from "../core/ports.js";
-import { skewMsMax } from "../core/replica/entry-age.js";
 import { happens, pick, shuffled } from "../util/seeded-random.js";
 import { keyOf } from "./cells.js";
 import { dueWrites, possibleWrites, type SlidingRead, type SlidingWrite } from "./checkers/sliding-keys.js";
 import type { ClientHost } from "./client-host.js";
+import { PADDING, SlidingClients, type SlidingKey, TIMEOUT_MS } from "./sliding-clients.js";
 import { failureText } from "./trace.js";
 
 const BUCKET = "redis-keys";
 export const REDIS_BUCKETS: Readonly<Record<string, Partial<BucketConfig>>> = { [BUCKET]: { type: "redis" } };
 
-interface Key {
-  /** The number by which loss-history.ts knows the key. No script uses it. */
-  readonly number: number;
+interface Key extends SlidingKey {
   readonly type: ValueType;
-  readonly ttlMs: number;
   /** The node that gets most of its writes. */
   readonly home: NodeId;
   readonly writes: SlidingWrite[];
-  pausedUntilMs: number;
 }
 
 const TYPES: readonly ValueType[] = ["string", "set", "hash"];
@@ -38,22 +34,17 @@ const FIRST_NUMBER = 1_600_000;
 /** The last is longer than trusted clocks can differ, so a clock that is stepped beyond it must erase nothing. */
 const TTLS_MS = [2000, 3000, 40_000];
 const PAUSE_MS = 4000;
-const TIMEOUT_MS = 400;
-const LAST_TIMEOUT_MS = 5000;
 const LOW_LEVELS: readonly Level[] = ["ONE", "ONE", "LOCAL_QUORUM"];
-/** The members are so long that a few of them make a collection stay in its bytes. */
-const PADDING = " ".repeat(100);
 
-export class RedisClients {
-  readonly keys: readonly Key[];
-  private calls = 0;
-
-  constructor(private readonly host: ClientHost) {
+export class RedisClients extends SlidingClients<Key> {
+  constructor(host: ClientHost) {
     const { random, cluster } = host;
-    this.keys = shuffled(random, TYPES).map((type, index) => {
+    const keys = shuffled(random, TYPES).map((type, index) => {
       const [ttlMs, home] = [TTLS_MS[index] as number, pick(random, cluster.members)];
-      return { number: FIRST_NUMBER + index, type, ttlMs, home, writes: [], pausedUntilMs: 0 };
+      const names = { number: FIRST_NUMBER + index, bucket: BUCKET, title: `Redis ${type}` };
+      return { ...names, type, ttlMs, home, writes: [], pausedUntilMs: 0 };
     });
+    super(host, keys);
   }
 
   /** Begins a call on any key. */
@@ -66,29 +57,6 @@ export class RedisClients {
     if (nowMs < key.pausedUntilMs) return;
     if (happens(random, 0.15)) this.write(key, node, pick(random, LOW_LEVELS));
     else this.write(key, key.home, "QUORUM");
-  }
-
-  /** Reads each key from all its replicas, which also finds damaged copies. Returns the first failure, if any. */
-  readAll(): string | undefined {
-    const { cluster } = this.host;
-    let failure: string | undefined;
-    for (const key of this.keys) {
-      const node = cluster.memberFor(key.number);
-      const [name, begunMs] = [this.nameOf("read", key, node, "ALL"), cluster.clock.wallMs()];
-      const outcome = cluster.read(node, { ...this.requestFor(key, "ALL"), timeoutMs: LAST_TIMEOUT_MS });
-      this.check(key, name, "ALL", begunMs, outcome);
-      if (!outcome.ok) failure ??= failureText(name, outcome);
-    }
-    return failure;
-  }
-
-  private nameOf(kind: string, { type }: Key, node: NodeId, level: Level): string {
-    return `${kind} ${++this.calls} of the Redis ${type} ${level} at ${node}`;
-  }
-
-  private requestFor({ number }: Key, level: Level): ReadRequest {
-    const { hedge } = this.host;
-    return { bucket: BUCKET, key: keyOf(number), level, timeoutMs: TIMEOUT_MS, hedge, readRepair: true };
   }
 
   private write(key: Key, node: NodeId, level: Level): void {
@@ -112,19 +80,9 @@ export class RedisClients {
     });
   }
 
-  private read(key: Key, node: NodeId, level: Level): void {
-    const { cluster } = this.host;
-    if (!this.host.serves(node)) return;
-    const [name, begunMs] = [this.nameOf("read", key, node, level), cluster.clock.wallMs()];
-    cluster.member(node).read(this.requestFor(key, level), (outcome) => this.check(key, name, level, begunMs, outcome));
-  }
-
-  private check(key: Key, name: string, level: Level, begunMs: number, outcome: ReadOutcome): void {
-    if (!outcome.ok) return;
+  protected check(key: Key, name: string, read: SlidingRead, content: Content | undefined): void {
     const { checks, violations, losses, say } = this.host;
-    const [content] = outcome.view.contents;
     const value = content && valueIn(content);
-    const read = slidingReadOf(this.host, level, begunMs, TIMEOUT_MS);
     const [due, possible] = [dueWrites(key.writes, read), possibleWrites(key.writes, read)];
     const count = countOf(value);
     say(`${name}: ${count}`);
@@ -147,20 +105,6 @@ export class RedisClients {
       );
     }
   }
-}
-
-/** A read that has begun at `begunMs` and ends now, of a key whose writes have this timeout. */
-export function slidingReadOf(host: ClientHost, level: Level, begunMs: number, timeoutMs: number): SlidingRead {
-  const { cluster, clocks, ownership } = host;
-  const endedMs = cluster.clock.wallMs();
-  const offMs = Math.max(clocks.offMs(0), clocks.latestStampMs(endedMs) - endedMs);
-  // A write that is late by its timeout may replace a later deadline. A clock beyond the limit must not be trusted,
-  // unless it is the only one.
-  const earlyMs = (writeBegunMs: number) =>
-    timeoutMs + Math.max(clocks.loneLeadMs(writeBegunMs), Math.min(offMs, skewMsMax(cluster.config.limits)));
-  // While keys move, a read at ALL need not meet a replica that took a write alone.
-  const isFromAll = level === "ALL" && cluster.topology.step === 0 && !ownership.isNumberOpen;
-  return { begunMs, endedMs, isFromAll, earlyMs, lateMs: timeoutMs + offMs };
 }
 
 function editOf(type: ValueType, name: string): Edit {

@@ -107,8 +107,7 @@ export class SimNetwork {
 
   /** Cuts the link from `from` to `to`, also for packets on their way. The other direction is not changed. */
   cut(from: NodeId, to: NodeId): void {
-    const targets = this.cuts.get(from) ?? new Set();
-    this.cuts.set(from, targets.add(to));
+    this.cuts.getOrInsert(from, new Set()).add(to);
   }
 
   /** Cuts all links between different groups, both ways. A node in no group keeps its links. */

@@ -88,7 +88,7 @@ export class Ledger {
 
   private checkWhole(name: string, found: readonly Found[]): void {
     const booked = new Map(found.map(({ key, text }) => [key, bookingsIn(text)]));
-    for (const number of new Set([...booked.values()].flatMap((bookings) => [...bookings.keys()]))) {
+    for (const number of new Set(booked.values().flatMap((bookings) => bookings.keys()))) {
       if (found.length > 1) this.host.checks.count("transactionWhole");
       const lacking = (this.calls[number] as LedgerCall).keys.find((key) => booked.get(key)?.has(number) === false);
       if (lacking !== undefined)
@@ -130,5 +130,5 @@ function hasMissed({ checked }: LedgerCall, writer: LedgerCall, number: number):
 
 /** The amounts by the numbers of their calls, the oldest first. */
 function bookingsIn(text: string): Map<number, number> {
-  return new Map([...text.matchAll(/(\d+):(-?\d+) /g)].map(([, call, amount]) => [Number(call), Number(amount)]));
+  return new Map(text.matchAll(/(\d+):(-?\d+) /g).map(([, call, amount]) => [Number(call), Number(amount)]));
 }

@@ -46,8 +46,7 @@ export class ClusterLogChecker {
   /** Returns whether there was another node's content to compare with. */
   private compare(node: NodeId, place: string, content: unknown): boolean {
     const text = JSON.stringify(content);
-    const first = this.seen.get(place) ?? { node, text };
-    this.seen.set(place, first);
+    const first = this.seen.getOrInsert(place, { node, text });
     if (first.node !== node) this.checks.count("clusterLog");
     if (first.text !== text)
       this.violations.push(

@@ -20,12 +20,12 @@ import {
   type Attempt,
   type ClientOperation,
   expectedOf,
-  FirstTries,
   jsonValueOf,
   MetByAllTries,
   type Model,
   ModelByKey,
   mustSee,
+  SentSessions,
   Ticks,
 } from "./model.js";
 import { heldByMore, ONE_REPLICA, type ReplicaCount } from "./ownership.js";
@@ -73,7 +73,7 @@ export const BESIDE_DELETE = "a counter was deleted beside an addition";
 
 export class CounterModel extends ModelByKey<KeyModel> implements Model {
   private readonly ticks = new Ticks();
-  private readonly firstSessions = new FirstTries<Session | undefined>();
+  private readonly sentSessions = new SentSessions<Session>();
   private readonly metByTries = new MetByAllTries<Addition>();
 
   read(asked: ClientOperation, isRepaired: boolean): (view: View) => void {
@@ -133,13 +133,9 @@ export class CounterModel extends ModelByKey<KeyModel> implements Model {
 
   private delete(asked: ClientOperation, change: UpdateRequest): Attempt {
     const model = this.modelOf(asked.key);
-    const session = this.firstSessions.keep(
-      asked,
-      change,
-      change.isAware ? model.sessions.get(asked.client) : undefined,
-    );
+    const session = this.sentSessions.of(asked, change, model.sessions);
     const found = this.metByTries.narrow(asked, change, this.metBy(model, asked.key, asked.firstParts));
-    const takes = [...found].filter((addition) => session === undefined || session.met.has(addition));
+    const takes = session === undefined ? new Set(found) : found.intersection(session.met);
     const open = { seenTick: session?.tick ?? Number.POSITIVE_INFINITY };
     model.openDeletes.add(open);
     model.isRising = false;
@@ -176,7 +172,7 @@ export class CounterModel extends ModelByKey<KeyModel> implements Model {
     let most = 0;
     for (const addition of model.additions) {
       const { by, taken } = addition;
-      const isOpen = [...model.openDeletes].some(({ seenTick }) => addition.tick < seenTick);
+      const isOpen = model.openDeletes.values().some(({ seenTick }) => addition.tick < seenTick);
       const mayBeTaken = isOpen || addition.tick < model.deletedTick;
       const mustCount = expected.has(addition) && !mayBeTaken;
       const mayCount = !mustSee(this.world.ownership, taken, { key, parts }, tick);
@@ -189,7 +185,7 @@ export class CounterModel extends ModelByKey<KeyModel> implements Model {
   /** Additions that a read of these replicas must meet, because enough replicas acknowledged them. */
   private metBy({ additions }: KeyModel, key: number, parts: readonly ReplicaCount[]): Set<Addition> {
     const { ownership } = this.world;
-    return new Set([...additions].filter(({ held }) => held !== undefined && ownership.mustMeet(key, held, parts)));
+    return new Set(additions.values().filter(({ held }) => held !== undefined && ownership.mustMeet(key, held, parts)));
   }
 
   protected newModel(): KeyModel {

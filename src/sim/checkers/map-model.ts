@@ -54,7 +54,7 @@ function editMapOf(edits: readonly FieldEdit[], value: string): EditMap {
   const sets = new Map<string, EditSet>();
   for (const edit of edits) {
     const [head, ...rest] = edit.field.split("/") as [string, ...string[]];
-    if (rest.length > 0) within.set(head, [...(within.get(head) ?? []), { ...edit, field: rest.join("/") }]);
+    if (rest.length > 0) within.getOrInsert(head, []).push({ ...edit, field: rest.join("/") });
     else if (edit.kind === "set") set.push([head, JSON.stringify(value)]);
     else if (edit.kind === "add") counters.push([head, { kind: "add", by: edit.by ?? 1 }]);
     else if (edit.kind === "remove") remove.push(head);

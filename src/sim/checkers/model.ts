@@ -78,8 +78,7 @@ export abstract class ModelByKey<State> {
   protected abstract newModel(): State;
 
   protected modelOf(key: number): State {
-    if (!this.keys.has(key)) this.keys.set(key, this.newModel());
-    return this.keys.get(key) as State;
+    return this.keys.getOrInsertComputed(key, () => this.newModel());
   }
 
   protected violate({ name }: ClientOperation, what: string): void {
@@ -153,14 +152,21 @@ export class Ticks {
 }
 
 /** What stays the same in all tries of a change with an id. Without an id, each try is a change of its own. */
-export class FirstTries<Fact> {
+class FirstTries<Fact> {
   private readonly facts = new Map<string, Fact>();
 
   /** Returns what was given at the change's first try. */
   keep({ operationId }: ClientOperation, { isNamed }: UpdateRequest, fact: Fact): Fact {
-    if (isNamed !== true) return fact;
-    if (!this.facts.has(operationId)) this.facts.set(operationId, fact);
-    return this.facts.get(operationId) as Fact;
+    return isNamed ? this.facts.getOrInsert(operationId, fact) : fact;
+  }
+}
+
+/** Finds the session whose context a change carries. A retry with an id sends the context of its first try. */
+export class SentSessions<Session> {
+  private readonly first = new FirstTries<Session | undefined>();
+
+  of(asked: ClientOperation, change: UpdateRequest, sessions: ReadonlyMap<number, Session>): Session | undefined {
+    return this.first.keep(asked, change, change.isAware ? sessions.get(asked.client) : undefined);
   }
 }
 
@@ -251,7 +257,7 @@ export class ObservedRemoveModel {
   private readonly sessions = new Map<number, Session>();
   /** Values of changes with an id, by `ClientOperation.operationId`; may be empty. */
   private readonly named = new Map<string, readonly AddedValue[]>();
-  private readonly firstSessions = new FirstTries<Session | undefined>();
+  private readonly sentSessions = new SentSessions<Session>();
   private readonly metByTries = new MetByAllTries<AddedValue>();
 
   constructor(private readonly ownership: Ownership) {}
@@ -263,8 +269,8 @@ export class ObservedRemoveModel {
     brought: readonly Pick<AddedValue, "place" | "value">[],
     takes: Removing["takes"] | undefined,
   ): PendingChange {
-    const { isAware, isNamed = false } = change;
-    const known = this.firstSessions.keep(asked, change, isAware ? this.sessions.get(asked.client) : undefined);
+    const { isNamed = false } = change;
+    const known = this.sentSessions.of(asked, change, this.sessions);
     // A client that has read nothing sends no context.
     const session = known === undefined || isEmptyContext(known.context) ? undefined : known;
     const metFirst = this.metByTries.narrow(asked, change, this.metBy(asked.key, asked.firstParts).keys());

@@ -260,7 +260,7 @@ export class Checker {
 
   private isLate(key: number, stamp: Stamp): boolean {
     const isOf = (late: Vanishing) => late.isLate && late.stamp !== undefined && compareStamps(late.stamp, stamp) === 0;
-    return [...this.historyOf(key).vanishings].some(isOf);
+    return this.historyOf(key).vanishings.values().some(isOf);
   }
 
   /** Whether the tombstone that a read had to see may have been collected. */

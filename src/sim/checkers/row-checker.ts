@@ -57,7 +57,7 @@ export class RowChecker {
     const requests = steps.flatMap(({ deed }) => operationsOf(deed));
     const changes = steps.flatMap(({ deed }) => ("change" in deed ? deed.change : []));
     const cells = new Set([...requests, ...changes].map(({ key }) => key));
-    for (const cell of [...cells].filter(isCell)) this.rows.set(rowOfCell(cell), [...this.cellsOf(cell), cell]);
+    for (const cell of cells.values().filter(isCell)) this.rows.getOrInsert(rowOfCell(cell), []).push(cell);
     for (const row of this.rows.values()) row.sort((a, b) => compareBytes(sortOfCell(a), sortOfCell(b)));
   }
 

@@ -16,12 +16,12 @@ import {
   type Attempt,
   type ClientOperation,
   expectedOf,
-  FirstTries,
   type Known,
   MetByAllTries,
   type Model,
   ModelByKey,
   mustSee,
+  SentSessions,
   Ticks,
 } from "./model.js";
 import { heldByMore, ONE_REPLICA, type ReplicaCount } from "./ownership.js";
@@ -75,7 +75,7 @@ export const SIBLING_EXPIRED = "a sibling expired";
 
 export class SiblingsModel extends ModelByKey<KeyModel> implements Model {
   private readonly ticks = new Ticks();
-  private readonly firstSessions = new FirstTries<Session | undefined>();
+  private readonly sentSessions = new SentSessions<Session>();
   private readonly metByTries = new MetByAllTries<Value>();
 
   read(asked: ClientOperation, isRepaired: boolean): (view: View) => void {
@@ -100,11 +100,7 @@ export class SiblingsModel extends ModelByKey<KeyModel> implements Model {
 
   change(asked: ClientOperation, change: UpdateRequest): Attempt {
     const model = this.modelOf(asked.key);
-    const session = this.firstSessions.keep(
-      asked,
-      change,
-      change.isAware ? model.sessions.get(asked.client) : undefined,
-    );
+    const session = this.sentSessions.of(asked, change, model.sessions);
     const { context, seen } = session ?? { context: EMPTY_CONTEXT, seen: new Map<Value, Shown>() };
     const isBlindDelete = change.kind === "delete" && isEmptyContext(context);
     const value = change.kind === "put" ? this.valueFor(model, asked, change) : undefined;

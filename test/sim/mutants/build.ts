@@ -2,10 +2,9 @@
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, sep } from "node:path";
-import { fileURLToPath } from "node:url";
 import { edited, type Mutant } from "./mutant.js";
 
-const ROOT = fileURLToPath(new URL("../../../../", import.meta.url));
+const ROOT = join(import.meta.dirname, "../../../..");
 
 /** The folder with the `src` of the build without defects. */
 export const SOUND_BUILD = join(ROOT, "dist");
@@ -45,7 +44,7 @@ function mirror(from: string, to: string, changed: ReadonlyMap<string, string>):
     const [source, target] = [join(from, name), join(to, name)];
     const text = changed.get(source);
     if (text !== undefined) writeFileSync(target, text);
-    else if ([...changed.keys()].some((file) => file.startsWith(source + sep))) mirror(source, target, changed);
+    else if (changed.keys().some((file) => file.startsWith(source + sep))) mirror(source, target, changed);
     else symlinkSync(source, target);
   }
 }

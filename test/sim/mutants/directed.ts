@@ -1,7 +1,6 @@
 /** Runs the test that a mutant names, with its defect. The ordinary runs of the tests show that it passes without. */
 import { execFile } from "node:child_process";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { NO_GC_THREADS } from "../../v8-flags.js";
 import { KEEP_LINKS, withBuild } from "./build.js";
 import type { DirectedMutant } from "./mutant.js";
@@ -11,7 +10,7 @@ const TEST_MS_MAX = 180_000;
 const OUTPUT_BYTES_MAX = 2 ** 26;
 /** The tests that load.ts can load. */
 const OF_CORE = /^(core|sim)\/(?!calls\/)/;
-const WITH_OWN_LOADER = ["--experimental-vm-modules", fileURLToPath(new URL("run-test.js", import.meta.url))];
+const WITH_OWN_LOADER = ["--experimental-vm-modules", join(import.meta.dirname, "run-test.js")];
 /** The result of a test with its details, in the Test Anything Protocol. */
 const RESULT = /^( *)(?<verdict>ok|not ok) \d+ - (?<name>[^\n]*)\n.*?^\1 {2}\.\.\.$/gms;
 

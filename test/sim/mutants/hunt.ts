@@ -102,11 +102,9 @@ const drawn = new Map<number, readonly Script[]>();
 
 /** Small scripts come first: they kill as well, and take less time. */
 function scriptsFrom(firstSeed: number): readonly Script[] {
-  const scripts =
-    drawn.get(firstSeed) ??
-    Array.from({ length: SCRIPTS }, (_, index) => drawScript(firstSeed + index)).sort((a, b) => sizeOf(a) - sizeOf(b));
-  drawn.set(firstSeed, scripts);
-  return scripts;
+  return drawn.getOrInsertComputed(firstSeed, () =>
+    Array.from({ length: SCRIPTS }, (_, index) => drawScript(firstSeed + index)).sort((a, b) => sizeOf(a) - sizeOf(b)),
+  );
 }
 
 function sizeOf({ steps, shape }: Script): number {

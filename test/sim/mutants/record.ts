@@ -1,11 +1,10 @@
 /** The record of the last hunt (killed.json). */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import type { Kill } from "./hunt.js";
 import { isDirected, type Mutant } from "./mutant.js";
 
-const ROOT = fileURLToPath(new URL("../../../../", import.meta.url));
+const ROOT = join(import.meta.dirname, "../../../..");
 const RECORD_FILE = join(ROOT, "test", "sim", "mutants", "killed.json");
 
 export type Kills = ReadonlyMap<string, Kill>;

@@ -214,8 +214,7 @@ class Walk {
     let next = 0;
     let highest = -1;
     for (const [index, { what }] of messages.entries()) {
-      const known = urgency.get(what) ?? fractionOf(random);
-      urgency.set(what, known);
+      const known = urgency.getOrInsertComputed(what, () => fractionOf(random));
       if (known > highest) {
         next = index;
         highest = known;
@@ -234,7 +233,7 @@ class Walk {
     const isHeld = ({ what }: Message) => /: (accept|merge)$/.test(what) && !what.includes(`sends ${this.reached}:`);
     const open = [...messages.keys()].filter((index) => !isHeld(messages[index] as Message));
     if (open.length > 0) return this.arrive(pick(random, open));
-    const busy = [...this.nodes.values()].find(({ storage }) => storage.isBusy);
+    const busy = this.nodes.values().find(({ storage }) => storage.isBusy);
     if (busy !== undefined) return busy.storage.flush(9);
     if (!this.isWhole) return this.rejoin();
     if (this.hasLost && this.reached === victim) {
@@ -292,12 +291,12 @@ class Walk {
   }
 
   private get isWhole(): boolean {
-    return [...this.nodes.values()].every(({ acceptorStatus }) => acceptorStatus.isAdmitted);
+    return this.nodes.values().every(({ acceptorStatus }) => acceptorStatus.isAdmitted);
   }
 
   /** A store whose acceptor is not admitted tries to join. Its clock has to go on for that. */
   private rejoin(): void {
-    const node = [...this.nodes.values()].find(({ acceptorStatus }) => !acceptorStatus.isAdmitted);
+    const node = this.nodes.values().find(({ acceptorStatus }) => !acceptorStatus.isAdmitted);
     if (node === undefined) return this.deliver();
     this.nowMs += below(this.random, 20);
     node.join.tick();

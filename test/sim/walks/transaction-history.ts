@@ -89,7 +89,7 @@ function placeAmong(
 /** Removes operations before which nothing is left, for as long as there are any. */
 function cycleIn(earlier: Dependencies): string | undefined {
   while (earlier.size > 0) {
-    const free = [...earlier].find(([, before]) => [...before].every((each) => !earlier.has(each)));
+    const free = earlier.entries().find(([, before]) => before.isDisjointFrom(earlier));
     if (free === undefined) return `no order fits the operations ${[...earlier.keys()].map(({ serial }) => serial)}`;
     earlier.delete(free[0]);
   }

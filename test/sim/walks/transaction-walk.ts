@@ -212,7 +212,7 @@ class TransactionWalk implements WalkHost {
   /** Only one node at a time has lost its disk. */
   private crash(node: WalkNode): void {
     const { id } = node;
-    const isWhole = [...this.nodes.values()].every(({ acceptorStatus }) => acceptorStatus.isAdmitted);
+    const isWhole = this.nodes.values().every(({ acceptorStatus }) => acceptorStatus.isAdmitted);
     const isWiped = isWhole && happens(this.random, 0.2);
     const lastStamp = node.tick(0);
     node.isRunning = false;
