@@ -27,6 +27,7 @@ import { REGRESSION_MUTANTS } from "./regression-mutants.js";
 import { HEAL_MUTANTS, SYNC_MUTANTS } from "./repair-mutants.js";
 import { REPEATED_WRITE_MUTANTS } from "./repeated-write-mutants.js";
 import { DURABILITY_MUTANTS, MERGE_MUTANTS, STAMP_MUTANTS, VOTE_MUTANTS } from "./replica-mutants.js";
+import { ROUND_MUTANTS } from "./round-mutants.js";
 import { SESSION_MUTANTS } from "./session-mutants.js";
 import { SHARED_EDIT_MUTANTS } from "./shared-edit-mutants.js";
 import { SLOW_MUTANTS } from "./slow-mutants.js";
@@ -83,6 +84,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LAYOUT_MUTANTS,
   ...REPEATED_WRITE_MUTANTS,
   ...CALL_MUTANTS,
+  ...ROUND_MUTANTS,
   ...SESSION_MUTANTS,
   ...SQLITE_MUTANTS,
   ...REGRESSION_MUTANTS,
