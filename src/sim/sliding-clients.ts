@@ -1,4 +1,6 @@
-/** The reads of keys with a sliding expiry, which redis-clients.ts and expiring-clients.ts have in common. */
+/**
+ * The reads of keys with a sliding expiry, which redis-clients.ts and expiring-clients.ts have in common.
+ */
 
 import type { Level } from "../core/config/limits.js";
 import type { ReadRequest } from "../core/coordinator/requests.js";
