@@ -14,6 +14,7 @@
 import { RequestTime } from "../../util/request-time.js";
 import type { Agreement } from "../coordinator/deps.js";
 import { hereOf, locate, type RecordLocation } from "../coordinator/locate.js";
+import { unlessPassed } from "../coordinator/passed-write.js";
 import { type NoPlan, type Plan, planFor, quorumOf, type ReplicaNode } from "../coordinator/quorum.js";
 import { QuorumRequest } from "../coordinator/quorum-request.js";
 import type { ReplicaCalls } from "../coordinator/replica-calls.js";
@@ -277,6 +278,10 @@ const VERSIONS_MAX = 8;
 
 /** Changes one cell; `done` is called exactly once. */
 export function writeAgreed(deps: AgreedDeps, request: WriteRequest, done: (outcome: WriteOutcome) => void): void {
+  unlessPassed(deps, request, beginWrite, done);
+}
+
+function beginWrite(deps: AgreedDeps, request: WriteRequest, done: (outcome: WriteOutcome) => void): void {
   const refuse = (failure: Failure) => done({ ok: false, failure });
   const { op, level } = request;
   const refusal = refusalToStamp(deps, request);
