@@ -4,7 +4,8 @@
  */
 import "../machine/system/v8-flags.js";
 import { get } from "node:http";
-import { createRequire } from "node:module";
+import { createRequire, flushCompileCache } from "node:module";
+import { enablePrivateCompileCache } from "../machine/system/compile-cache.js";
 import type { RunningNode } from "../server/start.js";
 import { FaultTransport } from "./fault-transport.js";
 import { jsonRequest } from "./json-request.js";
@@ -19,10 +20,13 @@ function send(message: NodeMessage): void {
 }
 
 function begin({ faults, token, ...start }: StartMessage): void {
+  enablePrivateCompileCache();
   // Static imports would be loaded before V8 has its flags, and `import()` takes a sixth more CPU time than `require`.
   const require = createRequire(import.meta.url);
   const { startNode }: typeof import("../server/start.js") = require("../server/start.js");
   const { openLog }: typeof import("../machine/system/log.js") = require("../machine/system/log.js");
+  // Tests often kill their nodes, which then write no cache at their exit.
+  flushCompileCache();
   const { id, config } = start;
   const log = openLog(id, "line");
   let transport: FaultTransport | undefined;
