@@ -7,9 +7,8 @@ import { spawnSync } from 'node:child_process'
 import { chmodSync, cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 
-const root = dirname(dirname(fileURLToPath(import.meta.url)))
+const root = dirname(import.meta.dirname)
 const command = join(root, 'dist/src/cli/main.js')
 const { npm_lifecycle_event: event, npm_execpath: npm, MURMUR_INSTALLS: isWithinInstall } = process.env
 

@@ -65,9 +65,7 @@ export class FaultTransport implements Transport {
     const delayMs = this.delayMsTo(to);
     if (delayMs === 0) return this.inner.send(to, bytes, lane);
     if (this.heldBytes + bytes.length > this.heldBytesMax) return;
-    const frames = this.delayed.get(delayMs);
-    if (frames === undefined) this.delayed.set(delayMs, [{ to, bytes, lane }]);
-    else frames.push({ to, bytes, lane });
+    this.delayed.getOrInsert(delayMs, []).push({ to, bytes, lane });
     this.heldBytes += bytes.length;
   }
 

@@ -195,10 +195,7 @@ test("one of two given addresses does not take the client away", async (context)
 
 /** An address that passes connections on to `target` only after `open`. */
 async function silentAddress(context: TestContext, target: OneNode) {
-  let open = () => {};
-  const isOpen = new Promise<void>((resolve) => {
-    open = resolve;
-  });
+  const { promise: isOpen, resolve: open } = Promise.withResolvers<void>();
   const server = createServer((socket) => {
     socket.on("error", () => {});
     context.after(() => socket.destroy());

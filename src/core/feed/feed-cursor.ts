@@ -151,8 +151,7 @@ export function isForeign(before: Cursor, round: Round): boolean {
 export function advanced(before: Cursor, round: Round, positions: ReadonlyMap<NodeId, number>): Cursor {
   const { topology, nodes, pages } = round;
   const isNew = hasNews(before, round);
-  const areAll =
-    isAtRest(topology) && pages.size === nodes.length && [...pages.values()].every(({ isReady }) => isReady);
+  const areAll = isAtRest(topology) && pages.size === nodes.length && pages.values().every(({ isReady }) => isReady);
   const setsGoal = before.goal === undefined && !isNew && areAll;
   const places = nodes.flatMap((node) => {
     const known = placeOf(before, node);

@@ -217,7 +217,7 @@ function isAdded({ ownership }: SearchDeps, { key, value }: StoreEntry, found: M
     const { createdAtUs } = hintOfRecord(key, value);
     const { target, storageKey } = partsOfHintKey(key);
     if (!isStorageKey(storageKey) || placementIn(storageKey) >= ownership.placements) return false;
-    const hints = found.get(target) ?? [];
+    const hints = found.getOrInsert(target, []);
     hints.push({
       mapKey: bytesToMapKey(storageKey),
       createdAtUs,
@@ -225,7 +225,6 @@ function isAdded({ ownership }: SearchDeps, { key, value }: StoreEntry, found: M
       first: 0,
       last: 0,
     });
-    found.set(target, hints);
     return true;
   } catch (error) {
     if (!(error instanceof StorageDamage)) throw error;

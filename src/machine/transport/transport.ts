@@ -165,7 +165,7 @@ export class TcpTransport implements Transport {
   }
 
   get hasTriedAll(): boolean {
-    return [...this.links.values()].every((link) => link.isTried);
+    return this.links.values().every((link) => link.isTried);
   }
 
   /**
