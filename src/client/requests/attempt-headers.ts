@@ -2,20 +2,13 @@
  * The headers that an operation adds to the request of an attempt.
  */
 
-import type { EveryField } from "../../util/every-field.js";
 import { PRIORITY_HEADER, URGENT_HEADER } from "../../util/priority.js";
 import type { Endpoint } from "../connection/endpoint.js";
 import type { HttpRequest } from "../connection/messages.js";
 import type { RequestDeps } from "./deps.js";
 
 export function withHeader(request: HttpRequest, name: string, value: string | number | undefined): HttpRequest {
-  if (value === undefined) return request;
-  const { method, path, headers, body, keyed, isSmall, isForFeed, isUrgent } = request;
-  const all = [...headers, name, String(value)];
-  return { method, path, headers: all, body, keyed, isSmall, isForFeed, isUrgent } satisfies EveryField<
-    HttpRequest,
-    "spareMs"
-  >;
+  return value === undefined ? request : { ...request, headers: [...request.headers, name, String(value)] };
 }
 
 /** Comes after all headers. Most calls have no time to spare, and their requests need no copy. */
