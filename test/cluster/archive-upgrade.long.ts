@@ -22,6 +22,7 @@ const ARCHIVING = [
   { version: "0.9.0", commit: "0204d292", hasOwnBackups: true },
   { version: "0.10.0", commit: "323300c2", hasOwnBackups: true },
   { version: "0.11.0", commit: "de1328bc", hasOwnBackups: true },
+  { version: "0.12.0", commit: "f10ffc67", hasOwnBackups: true },
 ];
 
 // The tests mostly wait for cuts, so they run side by side.

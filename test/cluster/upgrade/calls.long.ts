@@ -2,11 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MurmurClient } from "../../../src/client/client.js";
-import type * as clusterFile from "../../../src/cluster-file/cluster-file.js";
 import type { TestNode } from "../../../src/testing/test-node.js";
 import { PATIENCE_MS } from "../../patience.js";
 import { createCluster } from "../../unstarted-cluster.js";
-import { fileOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
+import { launchOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
 
 const release = RELEASES.at(-1) as Release;
 const skip = reasonToSkip(release) ?? false;
@@ -56,11 +55,7 @@ async function changeAndCheck(db: MurmurClient, number: number): Promise<void> {
 test("both clients get the same results from nodes of both releases", { skip }, async (context) => {
   const { cluster, nodes } = await createCluster({ buckets: BUCKETS });
   context.after(() => cluster.stop());
-  const { loadClusterFile } = await moduleOf<typeof clusterFile>(release, "cluster-file.js");
-  (nodes[2] as TestNode).launch = {
-    processFile: fileOf(release, "node-process.js"),
-    config: loadClusterFile(cluster.file),
-  };
+  (nodes[2] as TestNode).launch = await launchOf(release, cluster.file);
   await cluster.start();
 
   const { MurmurClient: OldClient } = await moduleOf<{ MurmurClient: typeof MurmurClient }>(release, "client.js");

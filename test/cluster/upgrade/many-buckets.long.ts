@@ -3,10 +3,9 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { test } from "node:test";
 import * as client from "../../../src/client/client.js";
-import type * as clusterFile from "../../../src/cluster-file/cluster-file.js";
 import type { TestNode } from "../../../src/testing/test-node.js";
 import { createCluster } from "../../unstarted-cluster.js";
-import { fileOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
+import { launchOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
 
 const release = RELEASES.at(-1) as Release;
 const skip = reasonToSkip(release) ?? false;
@@ -17,10 +16,9 @@ const buckets = Object.fromEntries(Array.from({ length: 1200 }, (_, at) => [name
 test("both releases serve and learn many buckets, and a node joins after the upgrade", { skip }, async (context) => {
   const { cluster, nodes } = await createCluster({ nodes: 2, partitions: 4, deadlineMs: 120_000, buckets });
   context.after(() => cluster.stop());
-  const { loadClusterFile } = await moduleOf<typeof clusterFile>(release, "cluster-file.js");
   const old = nodes[1] as TestNode;
   const { launch } = old;
-  old.launch = { processFile: fileOf(release, "node-process.js"), config: loadClusterFile(cluster.file) };
+  old.launch = await launchOf(release, cluster.file);
   await cluster.start();
   const clients = [client, await moduleOf<typeof client>(release, "client.js")].map(({ MurmurClient }) => {
     const db = new MurmurClient({ nodes: cluster.urls, timeoutMs: 30_000 });

@@ -6,6 +6,9 @@
  */
 import assert from "node:assert/strict";
 import type { MurmurClient, MurmurError } from "../../../src/client/client.js";
+import type { Release } from "./releases.js";
+
+type Abilities = Pick<Release, "hasAgreement" | "hasExpiry">;
 
 const BUCKETS = {
   users: { type: "register" },
@@ -17,16 +20,25 @@ const BUCKETS = {
   timelines: { type: "row" },
 } as const;
 const AGREED_BUCKETS = { accounts: { type: "register", writes: "agreed" } } as const;
+const EXPIRING_BUCKETS = { windows: { type: "counter" }, guests: { type: "set" }, drafts: { type: "map" } } as const;
 
 /** The buckets of the program with this name. */
-export function bucketsOf(name: string, hasAgreement: boolean, replication: number) {
-  const buckets = Object.entries({ ...BUCKETS, ...(hasAgreement ? AGREED_BUCKETS : {}) });
+export function bucketsOf(name: string, { hasAgreement, hasExpiry }: Abilities, replication: number) {
+  const buckets = Object.entries({
+    ...BUCKETS,
+    ...(hasAgreement && AGREED_BUCKETS),
+    ...(hasExpiry && EXPIRING_BUCKETS),
+  });
   return Object.fromEntries(buckets.map(([bucket, options]) => [`${name}-${bucket}`, { ...options, replication }]));
 }
 
 /** Errors that say that a node is away or slow. Any other one fails the test. */
 const PASSING = ["unavailable", "draining", "timeout", "connection", "overloaded", "failed", "clock-skew"];
 const STEP_MS_MAX = 20_000;
+const TOMORROW_MS = Date.now() + 86_400_000;
+
+/** Each round extends the expiring keys, so their expiry tells whether a round is missing. */
+const expiryOf = (round: number) => new Date(TOMORROW_MS + 1000 * round);
 
 export class Program {
   /** How many rounds are complete. */
@@ -38,7 +50,7 @@ export class Program {
   constructor(
     public db: MurmurClient,
     private readonly name: string,
-    private readonly hasAgreement: boolean,
+    private readonly abilities: Abilities,
   ) {}
 
   /** Makes one change of each type, and checks that reads show it. */
@@ -62,7 +74,8 @@ export class Program {
         await this.bucket("sessions").delete(`${name}-${round}`);
       },
     ];
-    if (this.hasAgreement) steps.push(() => this.raiseAccount(round));
+    if (this.abilities.hasAgreement) steps.push(() => this.raiseAccount(round));
+    if (this.abilities.hasExpiry) steps.push(...this.expiringSteps(round));
     await Promise.all(steps.map((step) => this.repeated(step)));
     this.rounds = round;
     await this.repeated(() => this.checkValues("QUORUM"));
@@ -73,12 +86,12 @@ export class Program {
     const { db, name } = this;
     const rounds = Array.from({ length: this.rounds }, (_, index) => index + 1);
     const keys = rounds.map((round) => `${name}-${round}`);
-    const keysIn = async (bucket: string) => (await all(this.bucket(bucket).eachKey())).sort();
+    const keysIn = async (bucket: string) => (await Array.fromAsync(this.bucket(bucket).eachKey())).sort();
     await this.repeated(async () => {
       await this.checkValues("ALL");
       assert.deepEqual(await keysIn("users"), keys.toSorted(), `${name}: the list of users`);
       assert.deepEqual(await keysIn("sessions"), [], `${name}: deleted sessions`);
-      const cells = (await all(this.bucket("timelines").eachCell(name, { consistency: "ALL" }))).map(
+      const cells = (await Array.fromAsync(this.bucket("timelines").eachCell(name, { consistency: "ALL" }))).map(
         ({ value }) => value,
       );
       assert.deepEqual(cells, rounds, `${name}: the cells of its row`);
@@ -100,7 +113,7 @@ export class Program {
       this.bucket("sessions").get(`${name}-${round}`, { consistency }),
       this.bucket("visits").count(name, { consistency }),
       this.bucket("profiles").fields(name, { consistency }),
-      this.hasAgreement ? this.bucket("accounts").get(name) : { value: round },
+      this.abilities.hasAgreement ? this.bucket("accounts").get(name) : { value: round },
     ]);
     const expected = [{ round }, undefined, round, { round, logins: round, home: { round } }, round];
     const values = reads.map(({ value }) => value);
@@ -111,6 +124,33 @@ export class Program {
     const { value, siblings } = await this.bucket("carts").get<number[]>(name, { consistency });
     const carts = [value, ...siblings.map((sibling) => sibling.value)];
     assert.ok(carts.flat().includes(round), `${name}: the cart of round ${round} is not among ${carts}`);
+    if (this.abilities.hasExpiry) await this.checkExpiring(consistency);
+  }
+
+  private expiringSteps(round: number): (() => Promise<unknown>)[] {
+    const { name } = this;
+    const expiresAt = expiryOf(round);
+    const options = { idempotencyKey: `${name}-${round}`, expiresAt };
+    return [
+      () => this.bucket("windows").add(name, 1, options),
+      () => this.bucket("guests").addTo(name, `guest-${round}`, options),
+      // Only a touch extends the map.
+      async () => {
+        await this.bucket("drafts").editMap(name, { set: { round } }, { ...options, expiresAt: expiryOf(0) });
+        assert.ok(await this.bucket("drafts").touch(name, { expiresAt }), `${name}: its draft is missing`);
+      },
+    ];
+  }
+
+  private async checkExpiring(consistency: "QUORUM" | "ALL"): Promise<void> {
+    const { name, rounds: round } = this;
+    const [window, guests, draft] = await Promise.all([
+      this.bucket("windows").count(name, { consistency }),
+      this.bucket("guests").elements(name, { consistency }),
+      this.bucket("drafts").fields(name, { consistency }),
+    ]);
+    assert.deepEqual([window.value, guests.value.length, draft.value], [round, round, { round }]);
+    for (const { expiresAt } of [window, guests, draft]) assert.deepEqual(expiresAt, expiryOf(round));
   }
 
   private bucket(bucket: string) {
@@ -139,10 +179,4 @@ export class Program {
       }
     }
   }
-}
-
-async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
-  const list: Item[] = [];
-  for await (const item of items) list.push(item);
-  return list;
 }

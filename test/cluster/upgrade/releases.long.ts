@@ -3,13 +3,15 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import * as fc from "fast-check";
 import type { ClusterTop } from "../../../src/api/reports/survey-reports.js";
-import { MurmurClient } from "../../../src/client/client.js";
 import * as codec from "../../../src/core/rpc/codec.js";
 import type { Message } from "../../../src/core/rpc/messages.js";
 import type { TestNode } from "../../../src/testing/test-node.js";
 import * as bytes from "../../../src/util/bytes.js";
 import { eventually } from "../../eventually.js";
-import { type OldCluster, startOldCluster } from "./old-cluster.js";
+import type { Door } from "./features/door.js";
+import { forgottenFeatures } from "./features/forgotten.js";
+import { UsedCluster } from "./features/used-cluster.js";
+import type { OldCluster } from "./old-cluster.js";
 import { bucketsOf, Program } from "./program.js";
 import { moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
 import { assertEqualWalks } from "./walks.js";
@@ -21,12 +23,14 @@ const ROUNDS = 3;
 /** A program repeats a call that a stopped node has left without a response. */
 const LOAD_TIMEOUT_MS = 2000;
 
+/** The last release exchanges these messages only with the release before it. */
+const NEVER_SENT: readonly string[] = ["clock-check", "clock-check-reply"];
+
 const BUCKETS = {
-  ...bucketsOf("old", true, 3),
-  ...bucketsOf("ours", true, 3),
+  ...bucketsOf("old", release, 3),
+  ...bucketsOf("ours", release, 3),
   // Its keys have one replica, so no repair can hide that a node has not opened its own data.
-  ...bucketsOf("single", true, 1),
-  pairs: { type: "register", writes: "agreed" },
+  ...bucketsOf("single", release, 1),
 } as const;
 
 /** Lets programs work in turn for as long as `change` takes, and for some rounds after it. */
@@ -40,41 +44,19 @@ async function underLoad(programs: readonly Program[], change = async () => {}):
   await Promise.all([change().finally(() => (isChanged = true)), work()]);
 }
 
-async function assertAllUnderstood({ id, url }: TestNode): Promise<void> {
-  const metrics = await (await fetch(`${url}/metrics`)).text();
-  assert.match(metrics, /murmur_malformed_frames_total/);
-  assert.doesNotMatch(metrics, /^murmur_malformed_frames_total\S* [1-9]/m, `${id} did not understand a message`);
-}
-
-/** Creates two keys in one transaction through this node, and reads them. */
-async function transactAt({ url }: TestNode, name = "two"): Promise<unknown[]> {
-  const db = new MurmurClient({ nodes: [url], onlyGivenNodes: true, timeoutMs: 20_000, limits: { attemptsMax: 2 } });
-  const bucket = "pairs";
-  const keys = [`one of ${name}`, `two of ${name}`];
-  try {
-    const { ok } = await db.transact({ writes: keys.map((key) => ({ bucket, key, value: 1, ifAbsent: true })) });
-    return [ok, ...(await db.transaction((tx) => tx.getMany(bucket, keys))).map(({ value }) => value)];
-  } finally {
-    await db.close();
-  }
-}
-
-async function assertTransactions(nodes: readonly TestNode[], when: string): Promise<void> {
-  for (const node of nodes) assert.deepEqual(await transactAt(node, `${node.id} ${when}`), [true, 1, 1]);
-}
-
-async function assertAllReport({ url }: TestNode): Promise<void> {
+async function assertAllReport(door: Door): Promise<void> {
   await eventually(
-    async () => (await (await fetch(`${url}/v1/cluster/top`)).json()) as ClusterTop,
+    async () => (await (await door.fetch("/v1/cluster/top")).json()) as ClusterTop,
     ({ missing }) => missing.length === 0,
   );
 }
 
+/** The features run the earlier CLI in this process, and an operator runs it as a program with the cluster file. */
 async function assertOldCommandsWork({ cluster, oldCommand }: OldCluster, { id, url }: TestNode): Promise<void> {
   const at = ["--node", url, "--timeout", "20s"];
   await oldCommand("put", "notes", id, "written", ...at);
   assert.equal((await oldCommand("get", "notes", id, "--trace", ...at)).trim(), "written");
-  assert.match(await oldCommand("status", "--config", cluster.file), /n1.*n2.*n3/s);
+  assert.match(await oldCommand("info", "--config", cluster.file), /n1.*n2.*n3/s);
 }
 
 describe(`the release ${release.commit}`, { skip: reasonToSkip(release) ?? false }, () => {
@@ -83,6 +65,7 @@ describe(`the release ${release.commit}`, { skip: reasonToSkip(release) ?? false
     const { Writer } = await moduleOf<typeof bytes>(release, "bytes.js");
     const { anyMessage } = await moduleOf<{ anyMessage: fc.Arbitrary<Message> }>(release, "any-message.js");
     for (const message of await fc.sample(anyMessage, { numRuns: 2000, seed: 1 })) {
+      if (NEVER_SENT.includes(message.kind)) continue;
       const theirs = new Writer();
       const ours = new bytes.Writer();
       old.writeMessage(theirs, message);
@@ -91,33 +74,37 @@ describe(`the release ${release.commit}`, { skip: reasonToSkip(release) ?? false
     }
   });
 
-  test("its nodes are upgraded one by one under load, with their data and their clients", async (context) => {
-    const old = await startOldCluster(context, release, { buckets: BUCKETS });
-    const { cluster, nodes } = old;
-    const [first, , last] = nodes as [TestNode, TestNode, TestNode];
-    const ours = new Program(old.ourClient(undefined, LOAD_TIMEOUT_MS), "ours", true);
-    const working = [new Program(old.oldClient(undefined, LOAD_TIMEOUT_MS), "old", true), ours];
-    const single = new Program(old.oldClient(), "single", true);
+  test("its nodes are upgraded one by one under load, after they have used every feature", async (context) => {
+    const used = await UsedCluster.start(context, release, BUCKETS);
+    const { old, nodes } = used;
+    const { cluster } = old;
+    const [first, , last] = nodes;
+    await used.useEverything(release);
+    assert.deepEqual(await forgottenFeatures(used), [], "use them in features/, or excuse them in forgotten.ts");
+    const ours = new Program(old.ourClient(undefined, LOAD_TIMEOUT_MS), "ours", release);
+    const working = [new Program(old.oldClient(undefined, LOAD_TIMEOUT_MS), "old", release), ours];
+    const single = new Program(old.oldClient(), "single", release);
     const programs = [...working, single];
     await underLoad(programs);
 
     for (const node of nodes) {
       // One node leaves its files as a crash does.
       await underLoad(working, () => (node.id === "n2" ? cluster.kill(node.id) : cluster.drain(node.id)));
-      node.launch = undefined;
-      await underLoad(working, () => cluster.start(node.id));
-      if (node === first) {
-        // A node that restarts knows of its peers only what they tell it now.
-        await underLoad(working, () => cluster.drain(last.id).then(() => cluster.start(last.id)));
-        await assertEqualWalks(node, last, ours.rounds);
+      await underLoad(working, () => old.startAs("ours", [node]));
+      if (node === last) await used.useFeatures([node, release]);
+      else {
+        const [ofNew, ofOld] = node === first ? ([release, "ours"] as const) : (["ours", release] as const);
+        await used.useFeatures([node, ofNew], [last, ofOld]);
+        // An old node that restarts meets upgraded peers with new data, and knows of them only what they tell it now.
+        await underLoad(working, () => cluster.drain(last.id).then(() => old.startAs(release, [last])));
       }
+      if (node === first) await assertEqualWalks(node, last, ours.rounds, used.token);
 
+      await used.check();
       for (const program of programs) await program.check();
       await single.round();
       await assertOldCommandsWork(old, node);
-      await assertAllReport(node);
-      await assertTransactions(nodes, `after ${node.id}`);
-      await Promise.all(nodes.map(assertAllUnderstood));
+      await assertAllReport(await used.doorAt(node, "ours"));
     }
     context.diagnostic(programs.map(({ rounds, failures }) => `${rounds} rounds, ${failures} repeated`).join("; "));
   });

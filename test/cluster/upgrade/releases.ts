@@ -18,7 +18,9 @@ import {
   writeFileSync,
 } from "node:fs";
 import { basename, join, sep } from "node:path";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { pathToFileURL } from "node:url";
+import type * as clusterFile from "../../../src/cluster-file/cluster-file.js";
+import type { Launch } from "../../../src/testing/test-node.js";
 
 export interface Release {
   readonly commit: string;
@@ -30,6 +32,8 @@ export interface Release {
   readonly hasTransactions: boolean;
   /** Whether its client has sessions. */
   readonly hasSessions?: true;
+  /** Whether its counters, sets and maps expire, and it has `touch`. */
+  readonly hasExpiry?: true;
 }
 
 /** Each release gets a line here. */
@@ -46,6 +50,7 @@ export const RELEASES: readonly Release[] = [
   { commit: "0204d292", hasAgreement: true, hasLog: true, hasTransactions: true, hasSessions: true },
   { commit: "323300c2", hasAgreement: true, hasLog: true, hasTransactions: true, hasSessions: true },
   { commit: "de1328bc", hasAgreement: true, hasLog: true, hasTransactions: true, hasSessions: true },
+  { commit: "f10ffc67", hasAgreement: true, hasLog: true, hasTransactions: true, hasSessions: true, hasExpiry: true },
 ];
 
 /** These folders have files with the same names as those that tests look for. */
@@ -54,7 +59,10 @@ const NAMESAKES = ["cli", "load", "redis", "sim", "web"];
 /** The one file of a release's tests that is compiled too. It draws the messages of that release. */
 const ANY_MESSAGE = "test/**/any-message.ts";
 
-const root = fileURLToPath(new URL("../../../../", import.meta.url));
+/** The torture's list of all features of a release. It imports only types, so Node.js runs it as it is. */
+const COVERAGE = "test/cluster/torture/product/coverage.ts";
+
+const root = join(import.meta.dirname, "../../../..");
 
 /** Why the tests of a release cannot run here; undefined: they can. */
 export function reasonToSkip({ commit }: Release): string | undefined {
@@ -91,6 +99,14 @@ export function moduleOf<Module>(release: Release, name: string): Promise<Module
   return import(pathToFileURL(fileOf(release, name)).href);
 }
 
+/** How a node of a test cluster starts as this release, with the cluster file as it is now. */
+export async function launchOf(release: Release, file: string): Promise<Launch> {
+  const { loadClusterFile } = await moduleOf<typeof clusterFile>(release, "cluster-file.js");
+  const config = loadClusterFile(file);
+  assert.ok(!Array.isArray(config), `${release.commit} refuses the cluster file: ${JSON.stringify(config)}`);
+  return { processFile: fileOf(release, "node-process.js"), config };
+}
+
 function folderOf(commit: string): string {
   return join(root, "dist", "releases", commit);
 }
@@ -116,6 +132,7 @@ function compile(commit: string): void {
   const web = join(folder, "src", "web");
   const filter = (file: string) => !file.endsWith(".ts");
   if (existsSync(web)) cpSync(web, join(folder, "dist", "src", "web"), { recursive: true, filter });
+  if (existsSync(join(folder, COVERAGE))) cpSync(join(folder, COVERAGE), join(folder, "dist", basename(COVERAGE)));
   for (const sources of ["src", "test"]) rmSync(join(folder, sources), { recursive: true });
   // Another process may have compiled the same release meanwhile.
   if (existsSync(folderOf(commit))) rmSync(folder, { recursive: true });

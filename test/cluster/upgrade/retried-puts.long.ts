@@ -1,56 +1,108 @@
-/** Puts of registers while a cluster has nodes of the last release and of this one. */
+/** The order of puts of a register while a cluster has nodes of the last release and of this one. */
 import assert from "node:assert/strict";
-import { test } from "node:test";
-import { MurmurClient } from "../../../src/client/client.js";
-import type * as clusterFile from "../../../src/cluster-file/cluster-file.js";
+import { once } from "node:events";
+import { createServer, request } from "node:http";
+import type { AddressInfo } from "node:net";
+import { type TestContext, test } from "node:test";
+import * as client from "../../../src/client/client.js";
 import type { TestNode } from "../../../src/testing/test-node.js";
-import { eventually } from "../../eventually.js";
 import { PATIENCE_MS } from "../../patience.js";
+import { paced } from "../../patient-cluster.js";
 import { createCluster } from "../../unstarted-cluster.js";
-import { fileOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
+import { launchOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
 
 const release = RELEASES.at(-1) as Release;
 const skip = reasonToSkip(release) ?? false;
 
-/** A put at ALL over HTTP. Returns its status. */
-async function put({ url }: TestNode, key: string, value: string, headers = {}, query = ""): Promise<number> {
-  const path = `/v1/buckets/users/keys/${key}?consistency=ALL&timeout=20s${query}`;
-  return (
-    await fetch(url + path, { method: "PUT", body: value, headers: { "Content-Type": "text/plain", ...headers } })
-  ).status;
+/** A put at ALL over HTTP, by a caller whose clock is ahead, or else with the stamp that the node gives it. */
+async function put({ url }: TestNode, key: string, value: string, aheadMs?: number): Promise<void> {
+  const isStamped = aheadMs !== undefined;
+  const began = isStamped && { "Murmur-Began": String((Date.now() + aheadMs) * 1000) };
+  const path = `/v1/buckets/users/keys/${key}?consistency=ALL&timeout=20s${isStamped ? "&actor=0123456789ab" : ""}`;
+  const response = await fetch(url + path, {
+    method: "PUT",
+    body: value,
+    headers: { "Content-Type": "text/plain", ...began },
+  });
+  assert.equal(response.status, 204, await response.text());
 }
 
-test("beside nodes of the last release, puts get above a value that is ahead, through each node", {
-  skip,
-}, async (context) => {
-  const limits = { requestDeadlineMs: 20_000 };
-  const { cluster, nodes } = await createCluster({ limits, partitions: 4, deadlineMs: 120_000 });
-  context.after(() => cluster.stop());
-  const [current, ...former] = nodes as [TestNode, TestNode, TestNode];
-  const { loadClusterFile } = await moduleOf<typeof clusterFile>(release, "cluster-file.js");
-  for (const node of former)
-    node.launch = { processFile: fileOf(release, "node-process.js"), config: loadClusterFile(cluster.file) };
-  await Promise.all(nodes.map(({ id }) => cluster.start(id)));
-  for (const node of nodes) await eventually(async () => (await put(node, "ready", "yes")) === 204);
+/**
+ * A proxy that loses the response to the first put, after `meanwhile` has run. Later requests go to the second node.
+ * Returns its address, and the number of puts that it has seen.
+ */
+async function losingProxy(context: TestContext, first: TestNode, second: TestNode, meanwhile: () => Promise<void>) {
+  let puts = 0;
+  let later = Promise.resolve();
+  const proxy = createServer((asked, response) => {
+    const { url } = puts === 0 ? first : second;
+    const isLost = asked.method === "PUT" && ++puts === 1;
+    // Without these headers the client stays with HTTP, in which the proxy can tell a put.
+    const { upgrade: _upgrade, connection: _connection, host: _host, ...headers } = asked.headers;
+    const forwarded = request(url + asked.url, { method: asked.method, headers, agent: false }, (received) => {
+      if (!isLost) return void received.pipe(response.writeHead(received.statusCode ?? 502, received.headers));
+      received.resume();
+      later = meanwhile().finally(() => response.destroy());
+    });
+    asked.pipe(forwarded.on("error", () => response.destroy()));
+  });
+  await once(proxy.listen(0, "127.0.0.1"), "listening");
+  context.after(() => proxy.close().closeAllConnections());
+  const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+  return { url, putsSeen: () => later.then(() => puts) };
+}
 
-  const db = new MurmurClient({ nodes: cluster.urls, timeoutMs: PATIENCE_MS });
-  context.after(() => db.close());
-  await db.ready();
-  const users = db.bucket("users");
-  const began = (aheadMs = 0) => ({ "Murmur-Began": String((Date.now() + aheadMs) * 1000) });
-  const writers: Record<string, (key: string, node: TestNode) => Promise<unknown>> = {
-    plain: (key, node) => put(node, key, "later"),
-    dated: (key, node) => put(node, key, "later", began()),
-    retried: (key, node) => put(node, key, "later", { ...began(), "Murmur-Attempt": "final" }, "&repeated=0ms"),
-    client: (key) => users.put(key, "later"),
-  };
+for (const upgraded of [1, 2]) {
+  test(`with ${upgraded} of three nodes upgraded`, { skip }, async (context) => {
+    const { cluster, nodes } = await createCluster(paced({ partitions: 4 }));
+    context.after(() => cluster.stop());
+    for (const node of nodes.slice(upgraded)) node.launch = await launchOf(release, cluster.file);
+    await cluster.start();
+    const [ourNode, , oldNode] = nodes as [TestNode, TestNode, TestNode];
+    const clients = Object.entries({ ours: client, old: await moduleOf<typeof client>(release, "client.js") });
+    const connect = async ({ MurmurClient }: typeof client, url: string) => {
+      const db = new MurmurClient({ nodes: [url], onlyGivenNodes: true, hedge: "never", timeoutMs: PATIENCE_MS });
+      context.after(() => db.close());
+      // A client retries a put only when it knows the bucket's type and the cluster's clock.
+      await db.ready();
+      return db.bucket("users");
+    };
+    const reader = await connect(client, ourNode.url);
+    const valueAt = async (key: string) => (await reader.get(key, { consistency: "ALL" })).value;
 
-  for (const node of nodes) {
-    for (const [name, write] of Object.entries(writers)) {
-      const key = `${name}-${node.id}`;
-      assert.equal(await put(current, key, "ahead", began(2000), "&actor=0123456789ab"), 204);
-      await write(key, node);
-      assert.equal((await users.get(key, { consistency: "ALL" })).value, "later", key);
-    }
-  }
-});
+    await context.test("a put gets above an earlier value whose stamp is ahead", async () => {
+      for (const node of [ourNode, oldNode]) {
+        const writers = [
+          (key: string) => put(node, key, "later"),
+          ...clients.map(
+            ([, module]) =>
+              async (key: string) =>
+                (await connect(module, node.url)).put(key, "later"),
+          ),
+        ];
+        for (const [index, write] of writers.entries()) {
+          const key = `ahead-${node.id}-${index}`;
+          await put(ourNode, key, "ahead", 2000);
+          await write(key);
+          assert.equal(await valueAt(key), "later", key);
+        }
+      }
+    });
+
+    await context.test("a retried put does not undo a write that has followed its first attempt", async () => {
+      const pairs = [ourNode, oldNode].flatMap((first) => [ourNode, oldNode].map((second) => [first, second] as const));
+      for (const [name, module] of clients) {
+        for (const [first, second] of pairs) {
+          const key = `retried-${name}-${first.id}-${second.id}`;
+          const proxy = await losingProxy(context, first, second, async () => {
+            assert.equal(await valueAt(key), "retried", key);
+            // By the clocks alone, a stamp that is ahead could be from before the call.
+            await put(second, key, "later", 2000);
+          });
+          await (await connect(module, proxy.url)).put(key, "retried");
+          assert.deepEqual([await proxy.putsSeen(), await valueAt(key)], [2, "later"], key);
+        }
+      }
+    });
+  });
+}

@@ -2,10 +2,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MurmurClient, UnavailableError } from "../../../src/client/client.js";
-import type * as clusterFile from "../../../src/cluster-file/cluster-file.js";
 import type { TestNode } from "../../../src/testing/test-node.js";
 import { createCluster } from "../../unstarted-cluster.js";
-import { fileOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
+import { launchOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
 
 const release = RELEASES.at(-1) as Release;
 const skip = reasonToSkip(release) ?? false;
@@ -14,11 +13,7 @@ test("a session never reads stale, whichever node it meets", { skip }, async (co
   const options = { nodes: 3, partitions: 4, deadlineMs: 120_000, buckets: { tags: { type: "set" } } } as const;
   const { cluster, nodes } = await createCluster(options);
   context.after(() => cluster.stop());
-  const { loadClusterFile } = await moduleOf<typeof clusterFile>(release, "cluster-file.js");
-  (nodes[2] as TestNode).launch = {
-    processFile: fileOf(release, "node-process.js"),
-    config: loadClusterFile(cluster.file),
-  };
+  (nodes[2] as TestNode).launch = await launchOf(release, cluster.file);
   await cluster.start();
   const clientOf = (...at: number[]) => {
     const db = new MurmurClient({ nodes: at.map((index) => cluster.urls[index] as string), onlyGivenNodes: true });

@@ -4,12 +4,11 @@ import { readFileSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { MurmurClient } from "../../../src/client/client.js";
-import type * as clusterFile from "../../../src/cluster-file/cluster-file.js";
 import type { TestNode } from "../../../src/testing/test-node.js";
 import { murmur } from "../../cli/harness.js";
 import { eventually } from "../../eventually.js";
 import { createCluster } from "../../unstarted-cluster.js";
-import { fileOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
+import { launchOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
 
 const release = RELEASES.find(({ commit }) => commit === "7ec91094") as Release;
 const skip = reasonToSkip(release) ?? false;
@@ -25,11 +24,8 @@ test("rows that 0.5.0 has left in the wrong placement are shelved, survive the l
     deadlineMs: 120_000,
   });
   context.after(() => cluster.stop());
-  const launchOf = async (earlier: Release) => {
-    const { loadClusterFile } = await moduleOf<typeof clusterFile>(earlier, "cluster-file.js");
-    return { processFile: fileOf(earlier, "node-process.js"), config: loadClusterFile(cluster.file) };
-  };
-  const [launch, lastRelease] = [await launchOf(release), await launchOf(RELEASES.at(-1) as Release)];
+  const launch = await launchOf(release, cluster.file);
+  const lastRelease = await launchOf(RELEASES.at(-1) as Release, cluster.file);
   const startAll = (as: TestNode["launch"]) => {
     for (const node of nodes) node.launch = as;
     return cluster.start();

@@ -35,7 +35,7 @@ async function succeeds(...words: string[]): Promise<string> {
 }
 
 /** Makes a backup and an export with the old CLI. Returns the check that this release reads them. */
-async function keepFiles({ cluster, oldCommand }: OldCluster): Promise<(db: MurmurClient) => Promise<void>> {
+async function keepFiles({ release, cluster, oldCommand }: OldCluster): Promise<(db: MurmurClient) => Promise<void>> {
   const [backups, exported] = [join(temporaryFolder(), "backups"), join(temporaryFolder(), "users.jsonl")];
   await oldCommand("backup", backups, "--config", cluster.file);
   writeFileSync(exported, await oldCommand("export", "single-users", "--config", cluster.file));
@@ -50,6 +50,10 @@ async function keepFiles({ cluster, oldCommand }: OldCluster): Promise<(db: Murm
     })) {
       const lines = await succeeds("export", `single-${bucket}`, "--from-backup", backups);
       assert.equal(lines.split("\n").length - 1, count, bucket);
+    }
+    if (release.hasExpiry) {
+      const window = JSON.parse(await succeeds("export", "single-windows", "--from-backup", backups));
+      assert.ok(window.op.add === ROUNDS && Date.parse(window.expiresAt) > Date.now(), JSON.stringify(window));
     }
     await succeeds("import", exported, "--bucket", "imported", "--config", cluster.file);
     assert.deepEqual((await db.bucket("imported").get(`single-${ROUNDS}`)).value, { round: ROUNDS });
@@ -132,11 +136,12 @@ async function assertTransactionsFinished(db: MurmurClient, urls: readonly strin
   assert.match(metrics.join("\n"), /^murmur_transactions_finished_by_others_total\S* [1-9]/m);
 }
 
-function bucketsIn({ hasAgreement, hasTransactions }: Release) {
+function bucketsIn(release: Release) {
+  const { hasAgreement, hasTransactions } = release;
   return {
-    ...bucketsOf("shared", hasAgreement, 3),
+    ...bucketsOf("shared", release, 3),
     // Its keys have one replica, so no repair can hide that a node has not opened its own data.
-    ...bucketsOf("single", hasAgreement, 1),
+    ...bucketsOf("single", release, 1),
     drafts: { type: "siblings" },
     ...(hasAgreement && ({ pairs: { type: "register", writes: "agreed" } } as const)),
     ...(hasTransactions && { orders: { feed: true } }),
@@ -146,7 +151,7 @@ function bucketsIn({ hasAgreement, hasTransactions }: Release) {
 async function stopAndStart(context: TestContext, release: Release, ending: "drain" | "kill"): Promise<void> {
   const old = await startOldCluster(context, release, { buckets: bucketsIn(release), partitions: 8 });
   const { cluster, nodes } = old;
-  const programs = ["shared", "single"].map((name) => new Program(old.oldClient(), name, release.hasAgreement));
+  const programs = ["shared", "single"].map((name) => new Program(old.oldClient(), name, release));
   for (const program of programs) await work(program);
   const checks = [await keepTokens(old.oldClient(), release)];
   // The first release has neither backups nor exports.

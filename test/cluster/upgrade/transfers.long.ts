@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
 import { MurmurClient } from "../../../src/client/client.js";
-import type * as clusterFile from "../../../src/cluster-file/cluster-file.js";
 import { SeededRandom } from "../../../src/util/seeded-random.js";
 import { murmur, temporaryFolder } from "../../cli/harness.js";
 import { eventually } from "../../eventually.js";
@@ -13,15 +12,10 @@ import { SEED } from "../../seed.js";
 import { RawDynamo, tableNamed } from "../../server/dynamodb/tables-harness.js";
 import { createCluster } from "../../unstarted-cluster.js";
 import { BankLoad } from "../torture/bank-load.js";
-import { fileOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
+import { launchOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
 
 const release = RELEASES.at(-1) as Release;
 const skip = reasonToSkip(release) ?? false;
-
-async function launchOf(file: string) {
-  const { loadClusterFile } = await moduleOf<typeof clusterFile>(release, "cluster-file.js");
-  return { processFile: fileOf(release, "node-process.js"), config: loadClusterFile(file) };
-}
 
 async function someTransfers(bank: BankLoad, violations: readonly string[]): Promise<void> {
   const { transfers, sums } = bank.tally;
@@ -41,7 +35,7 @@ test("transfers stay whole while a node is killed, and changes from the last rel
   const violations: string[] = [];
   const bank = new BankLoad("accounts", violations, { timeoutMs: PATIENCE_MS });
   context.after(() => bank.end().finally(() => cluster.stop()));
-  const old = await launchOf(cluster.file);
+  const old = await launchOf(release, cluster.file);
   const [node] = nodes;
   assert.ok(node !== undefined);
   node.launch = old;
@@ -77,7 +71,7 @@ test("transfers, a busy key and an index on an array pass an upgrade, a move and
       () => murmur([...words, "--config", cluster.file]),
       ({ code }) => code === 0,
     );
-  const old = await launchOf(cluster.file);
+  const old = await launchOf(release, cluster.file);
   for (const node of nodes) node.launch = old;
   await cluster.start();
   const [dynamo, TableName] = [new RawDynamo(cluster.urls[0] as string), "Orders"];

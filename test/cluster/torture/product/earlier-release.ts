@@ -8,7 +8,7 @@ import type { EarlierRelease } from "../member.js";
 export const LAST_RELEASE = RELEASES.at(-1) as Release;
 
 /**
- * The faults of 0.11.0, each with what an episode leaves out while such a node runs (`Site.excuses`). The
+ * The faults of 0.12.0, each with what an episode leaves out while such a node runs (`Site.excuses`). The
  * notes for the upgrade must tell operators the same. Empty this table when another release becomes the last.
  */
 export const KNOWN_FAULTS = {} as const;

@@ -154,8 +154,7 @@ async function rewindLimited(operator: Operator, words: string[], mistake: Mista
 /** Writes a new key, and some of the records that are being corrected if that is promised to be safe. Returns those. */
 async function writeBeside(operator: Operator, { wanted, damaged }: Mistake, corrected: string[]): Promise<Item[]> {
   const { site, bucket, workloads, random } = operator;
-  const isMixed = site.cluster.ids.some((id) => site.cluster.member(id).earlierRelease !== undefined);
-  const isSafe = SPARING_KINDS.includes(kindOf(bucket.settings)) && (!isMixed || isAgreed(bucket));
+  const isSafe = SPARING_KINDS.includes(kindOf(bucket.settings));
   const drawn = (isSafe ? corrected : [])
     .flatMap((record) => wanted.get(record) ?? damaged.get(record) ?? [])
     .filter(({ key }) => letterOf(key) === LETTERS.register || letterOf(key) === LETTERS.row)
