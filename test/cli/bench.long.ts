@@ -47,8 +47,9 @@ async function fakeNode(context: TestContext, onRead = (_count: number, _respons
   const node = await FakeNode.start();
   context.after(() => node.stop());
   let reads = 0;
+  const defaults = { type: "register", replication: 1, consistency: { read: "QUORUM", write: "QUORUM" }, hedge: "p95" };
   node.instead = ({ path, method }: Asked, response) => {
-    if (path === "/v1/cluster") return reply(response, 200, { nodes: [] });
+    if (path === "/v1/cluster") return reply(response, 200, { nodes: [], buckets: [], defaults });
     return method === "GET" && path.includes("/keys/") && onRead(++reads, response);
   };
   return node;

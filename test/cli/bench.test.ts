@@ -66,7 +66,13 @@ function side(readRounds: readonly Counts[], changed: Partial<LoadReport> = {}):
 function judge(sides: readonly LoadReport[], changed: Partial<Measurement> = {}) {
   return judged({
     settings: COMPARING,
-    setup: { urls: ["http://127.0.0.1:1"], via: "client", replication: 3, consistency: undefined, hedge: "p95" },
+    setup: {
+      urls: ["http://127.0.0.1:1"],
+      via: "client",
+      replication: 3,
+      consistency: { read: "QUORUM", write: "QUORUM" },
+      hedge: "p95",
+    },
     sides,
     floor: side(rounds(20, 2)),
     isComplete: true,

@@ -27,10 +27,6 @@ test("each size is passed over up to its limit, and then named once with its lar
   }
 });
 
-test("a node of an earlier release, which tells nothing of its process, gets no warning", () => {
-  assert.deepEqual(sizeFindings([{ ...reportOf("n1", {}), process: undefined }]), []);
-});
-
 test("the manual states the sizes past which the command warns", () => {
   const page = readFileSync(new URL("../../../docs/planning.md", import.meta.url), "utf8");
   const rows = page.slice(page.indexOf("## Limits")).split("\n").slice(0, 12);

@@ -77,7 +77,7 @@ test("info and drain find a node by its id, and say why they cannot", async () =
       return index === 0 ? problem(response, 403, "forbidden") : problem(response, 404, "not-found");
     const own = { self: `n${index + 1}`, version: "0.1.0", uptimeMs: 61_000, rows: 1200 };
     assert.deepEqual([method, path], ["GET", "/v1/cluster"]);
-    return reply(response, 200, index === 0 ? own : { ...own, process: PROCESS });
+    return reply(response, 200, { ...own, process: PROCESS });
   });
   await three.nodes[2]?.stop();
   const run = (...words: string[]) => murmur([...words, "--config", three.file]);
@@ -86,7 +86,7 @@ test("info and drain find a node by its id, and say why they cannot", async () =
   assert.deepEqual(
     cells.map((line) => line.trim().split(/ {2,}/)),
     [
-      ["n1", "0.1.0", "1 m 1 s", "?", "1,200", "?", "?", "?"],
+      ["n1", "0.1.0", "1 m 1 s", "42", "1,200", "64 MiB", "3", "/srv/n2"],
       ["n2", "0.1.0", "1 m 1 s", "42", "1,200", "64 MiB", "3", "/srv/n2"],
     ],
   );

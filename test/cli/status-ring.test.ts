@@ -10,6 +10,7 @@ describe("the cluster", () => {
   });
   after(() => node.stop());
   const layout = { version: 1, digest: "a1b2c3" };
+  const ownProcess = { pid: 42, data: "/srv/n1", memoryBytes: 1, connections: 3 };
   const member = (id: string, state: string, clockOffsetMs?: number) => {
     return {
       node: id,
@@ -37,6 +38,7 @@ describe("the cluster", () => {
       rows: 1234,
       nodes,
       buckets: [],
+      process: ownProcess,
     };
     node.instead = ({ path }, response) => path === "/v1/cluster" && reply(response, 200, status);
     const { code, stdout } = await murmur(["status", "--node", node.url]);
@@ -71,7 +73,16 @@ describe("the cluster", () => {
     const other = await FakeNode.start();
     context.after(() => other.stop());
     const nodes = [member("n1", "up"), { ...member("n2", "up"), http: other.port }];
-    const common = { cluster: "demo", partitions: 8, layout, uptimeMs: 0, rows: 0, nodes, buckets: [] };
+    const common = {
+      cluster: "demo",
+      partitions: 8,
+      layout,
+      uptimeMs: 0,
+      rows: 0,
+      nodes,
+      buckets: [],
+      process: ownProcess,
+    };
     node.instead = (_request, response) => reply(response, 200, { ...common, self: "n1", version: "0.1.0" });
     other.instead = (_request, response) =>
       reply(response, 200, { ...common, self: "n2", version: "0.2.0", disk: "full" });

@@ -115,6 +115,7 @@ export const CREATED_BUCKET = report("CreatedBucket", {
   created: flag("False: it was there already, with these settings."),
   bucket: text("Its name."),
   ...BUCKET_FIELDS,
+  hedge: BUCKET_FIELDS.hedge.optional(),
 });
 
 export type Generations = TypeOf<typeof GENERATIONS>;

@@ -23,14 +23,11 @@ const KIND_TEXTS = {
   "read-modify-write": "read-modify-writes",
 };
 
-/**
- * The consistency levels that were used. One is undefined if it is the bucket's, and neither a node nor the file has
- * told it.
- */
-export function levelsOf({ settings, setup }: BenchResult): { read: string | undefined; write: string | undefined } {
+/** The consistency levels that were used. */
+export function levelsOf({ settings, setup }: BenchResult): { read: string; write: string } {
   return {
-    read: settings.readLevel ?? setup.consistency?.read.toString(),
-    write: settings.writeLevel ?? setup.consistency?.write.toString(),
+    read: settings.readLevel ?? setup.consistency.read.toString(),
+    write: settings.writeLevel ?? setup.consistency.write.toString(),
   };
 }
 
@@ -43,11 +40,11 @@ export function sideNames({ settings }: BenchResult): string[] {
 export function settingLines(result: BenchResult): Array<readonly [subject: string, text: string]> {
   const { settings, setup, isComplete, fitted } = result;
   const { rate, seconds, warmUpSeconds, readShare, keys, valueBytes, distribution, bucket, policies, fault } = settings;
-  const { read = "the bucket's level", write = "the bucket's level" } = levelsOf(result);
+  const { read, write } = levelsOf(result);
   const reads = `${settings.reads === undefined ? "reads" : KIND_TEXTS[settings.reads]} at ${read}`;
   const writes = `${settings.writes === undefined ? "writes" : KIND_TEXTS[settings.writes]} at ${write}`;
   const mix = readShare === 1 ? reads : readShare === 0 ? writes : `${100 * readShare} % ${reads}, ${writes}`;
-  const hedging = policies.map((policy) => policy ?? `default (${setup.hedge ?? "the bucket's"})`).join(" and ");
+  const hedging = policies.map((policy) => policy ?? `default (${setup.hedge})`).join(" and ");
   const time = `${seconds} s${policies.length > 1 ? " each, in turns" : ""}, after ${warmUpSeconds} s of warm-up`;
   const place = settings.datacenter === undefined ? "" : ` in the datacenter ${settings.datacenter}`;
   const via = setup.via === "client" ? `through MurmurClient${place}` : "plain HTTP";

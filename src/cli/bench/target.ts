@@ -4,7 +4,7 @@
  */
 
 import type { ClusterStatus } from "../../api/reports/reports.js";
-import type { ClusterConfig, Consistency } from "../../core/config/cluster.js";
+import type { Consistency } from "../../core/config/cluster.js";
 import { hedgePolicyText } from "../../core/config/hedge-policy.js";
 import { keyName, type LoadPlan } from "../../testing/load/plan.js";
 import type { TestCluster } from "../../testing/start-cluster.js";
@@ -14,7 +14,6 @@ import {
   Cluster,
   type ClusterOptions,
   configPath,
-  loadConfig,
   openCluster,
   problemFailure,
   RESPONSE_TIMEOUT_MS,
@@ -33,9 +32,9 @@ export interface Setup {
   readonly urls: readonly string[];
   readonly via: LoadPlan["via"];
   readonly replication: unknown;
-  /** The settings of the bucket; undefined if neither a node nor a cluster file tells them. */
-  readonly consistency: Consistency | undefined;
-  readonly hedge: string | undefined;
+  /** The settings of the bucket. */
+  readonly consistency: Consistency;
+  readonly hedge: string;
   /** For a cluster of the command's own: where its settings are from, and how many nodes that has. */
   readonly source?: { readonly name: string; readonly nodes: number };
 }
@@ -50,14 +49,6 @@ export interface BenchTarget {
   readonly own?: TestCluster;
 }
 
-/** The part of a bucket's status that is used here. */
-interface BucketFacts {
-  readonly type?: string;
-  readonly replication?: unknown;
-  readonly consistency?: Consistency | undefined;
-  readonly hedge?: string | undefined;
-}
-
 export async function runningTarget(settings: Settings, options: ClusterOptions): Promise<BenchTarget> {
   const { bucket, datacenter } = settings;
   const cluster = await openCluster(options);
@@ -68,9 +59,8 @@ export async function runningTarget(settings: Settings, options: ClusterOptions)
   const coordinators = isAlone ? urls : nodesIn(datacenter, up).map(urlOf);
   // Refuses an address to which the token must not be sent.
   for (const url of urls) tokenHeaders(url);
-  const written = isAlone ? {} : factsIn(loadConfig(configPath(options.config)), bucket);
-  const told = status.buckets?.find((each) => each.bucket === bucket) ?? status.defaults;
-  const { type, replication, consistency, hedge }: BucketFacts = { ...written, ...told };
+  const told = status.buckets.find((each) => each.bucket === bucket) ?? status.defaults;
+  const { type, replication, consistency, hedge } = told;
   checkType(bucket, type);
   checkLocalLevels(settings, consistency, isAlone ? [] : status.nodes);
   const ca = urls[0]?.startsWith("https:") ? trustedCa()?.toString() : undefined;
@@ -87,7 +77,8 @@ export async function ownTarget(settings: Settings, options: ClusterOptions): Pr
   checkType(bucket, config.buckets.get(bucket)?.type);
   const like = optionsLike(config, bucket);
   const near = nodesIn(datacenter, like.nodes);
-  const { consistency, hedge } = factsIn(config, bucket);
+  const { consistency, hedge: policy } = config.buckets.get(bucket) ?? config.defaults;
+  const hedge = hedgePolicyText(policy.after);
   checkLocalLevels(settings, consistency, like.nodes);
   const own = await startOwn(like);
   const coordinators = near.map(({ id }) => own.node(id).url);
@@ -110,20 +101,13 @@ function nodesIn<Node extends { readonly datacenter: string }>(
 /** The client would refuse each request. */
 function checkLocalLevels(
   { datacenter, readLevel, writeLevel }: Settings,
-  ofBucket: BucketFacts["consistency"],
+  ofBucket: Consistency,
   nodes: readonly { readonly datacenter: string }[],
 ): void {
-  const local = [readLevel ?? ofBucket?.read, writeLevel ?? ofBucket?.write].find((level) =>
-    /^LOCAL_/i.test(`${level}`),
-  );
+  const local = [readLevel ?? ofBucket.read, writeLevel ?? ofBucket.write].find((level) => /^LOCAL_/i.test(`${level}`));
   const names = [...new Set(nodes.map((node) => node.datacenter))];
   if (local !== undefined && datacenter === undefined && names.length > 1)
     throw usage(`${local} needs --datacenter in this cluster; name one of ${names.join(", ")}`);
-}
-
-function factsIn(config: ClusterConfig, bucket: string): BucketFacts {
-  const { consistency, hedge } = config.buckets.get(bucket) ?? config.defaults;
-  return { consistency, hedge: hedgePolicyText(hedge.after) };
 }
 
 /** In a bucket of siblings each write would add a value, and the other types take no bytes. */

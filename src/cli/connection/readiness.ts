@@ -3,12 +3,10 @@
  */
 import { type Cluster, jsonOf } from "./cluster.js";
 
-/** The body of `/health/ready`. Nodes of versions without `waitsFor` are ready as soon as they respond. */
+/** The body of `/health/ready`. */
 interface ReadinessBody {
   readonly ready?: boolean;
   readonly draining?: boolean;
-  readonly rebuilding?: number;
-  readonly refusing?: string;
   readonly waitsFor?: string;
   readonly disk?: "low" | "full";
   /** A stopping node responds with a problem. */
@@ -25,12 +23,7 @@ export interface NodeReadiness {
 
 export async function askReadiness(node: Cluster): Promise<NodeReadiness> {
   const readiness = jsonOf(await node.ask({ method: "GET", path: "/health/ready" })) as ReadinessBody;
-  const { ready = false, rebuilding = 0, refusing, disk } = readiness;
-  if (ready && rebuilding === 0 && refusing === undefined) return { isReady: true, reason: undefined, disk };
-  return { isReady: false, reason: reasonOf(readiness), disk };
-}
-
-function reasonOf({ draining, code, waitsFor, refusing, rebuilding = 0 }: ReadinessBody): string | undefined {
-  if (draining || code === "draining") return "it is stopping";
-  return waitsFor ?? refusing ?? (rebuilding > 0 ? `it is rebuilding ${rebuilding} partitions` : undefined);
+  const { ready = false, draining, code, waitsFor, disk } = readiness;
+  const reason = draining || code === "draining" ? "it is stopping" : waitsFor;
+  return { isReady: ready, reason, disk };
 }

@@ -71,15 +71,7 @@ function infoOf({ target, status, failure }: ResponseOfNode<ClusterStatus>): obj
 }
 
 function infoRow({ self, version, uptimeMs, rows, process }: ClusterStatus): string[] {
-  const ofProcess =
-    process === undefined
-      ? ["?", grouped(rows), "?", "?", "?"]
-      : [
-          String(process.pid),
-          grouped(rows),
-          `${grouped(process.memoryBytes / MIB)} MiB`,
-          grouped(process.connections),
-          shown(process.data),
-        ];
-  return [self, version, span(uptimeMs), ...ofProcess];
+  const { pid, memoryBytes, connections, data } = process;
+  const memory = `${grouped(memoryBytes / MIB)} MiB`;
+  return [self, version, span(uptimeMs), String(pid), grouped(rows), memory, grouped(connections), shown(data)];
 }

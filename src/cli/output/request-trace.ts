@@ -69,14 +69,13 @@ function milliseconds(durationMs: number): string {
 export function serverTimingLines(header: string): TraceLine[] {
   return callsOf(header).map(({ node, askedMs, tookMs, role, state, hintFor: replica }) => {
     const endMs = tookMs === undefined ? undefined : askedMs + tookMs;
-    const note = role === "hint" || replica !== undefined ? hintText(state, replica) : roleAndStateText(role, state);
+    const note = replica === undefined ? roleAndStateText(role, state) : hintText(state, shown(replica));
     return { node, startMs: askedMs, endMs, isHedge: role === "hedge", note };
   });
 }
 
 /** Describes the call to a node that keeps a hint. */
-function hintText(state: string, replica: string | undefined): string {
-  const whom = replica === undefined ? "a replica that has missed it" : shown(replica);
+function hintText(state: string, whom: string): string {
   if (state === "pending") return `asked to keep it for ${whom}, no answer yet`;
   return state === "failed" ? `could not keep it for ${whom}` : `keeps it for ${whom}`;
 }

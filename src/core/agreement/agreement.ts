@@ -444,8 +444,8 @@ class AgreedWrite {
 }
 
 /**
- * The detail for a repeated change without an id: clocks do not tell exactly enough whether it was made. Clients of
- * this release send an id with each change.
+ * The detail for a repeated change without an id: clocks do not tell exactly enough whether it was made. Our client
+ * sends an id with each change.
  */
 const UNSURE =
   "this change was sent before, and may have been made: read the key, or send an Idempotency-Key with each change";

@@ -27,7 +27,6 @@ export interface DisputeDeps {
 /** The members whose cluster files this node has not seen since its start. */
 export function unheardMembers({ ring, peerSettings, isAlive }: DisputeDeps): NodeId[] {
   if (peerSettings === undefined) return [];
-  // The first releases tell no settings, but connect only if all definitions are equal.
   return nodesOf(ring.topology).filter((node) => peerSettings.of(node) === undefined && !isAlive(node));
 }
 

@@ -26,8 +26,8 @@ import { partitionsIn } from "./sync-scope.js";
 
 const MALFORMED: Refused = { kind: "refused", reason: "malformed" };
 /**
- * For a peer that has no segments, a block with more records than this many scans is listed. Splitting it would read
- * all cells of a wide row a dozen times, and never part them.
+ * A block with more records than this many scans is listed, if large segments keep it from counting as crowded.
+ * Splitting it would read all cells of a wide row a dozen times, and never part them.
  */
 const CROWD_SCANS = 4;
 

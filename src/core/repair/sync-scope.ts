@@ -33,10 +33,7 @@ export function usualPartitions(ring: Ring, peer: NodeId): PartitionSet {
   );
 }
 
-/**
- * The scope to send to a peer. It is undefined if the layout has never changed, because then the peer may be of a
- * release that knows no scope.
- */
+/** The scope to send to a peer. No scope stands for all that both own, in a layout that has never changed. */
 export function scopeOf(ring: Ring, peer: NodeId, compared: PartitionSet): SyncScope | undefined {
   const { topologyVersion } = ring;
   if (compared === ring.sharedWith(peer))

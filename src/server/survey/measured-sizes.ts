@@ -11,8 +11,8 @@ type Report = Pick<ClusterStatus, "self" | "nodes" | "process"> & Partial<Pick<C
 export const MEASURED_SIZES: readonly { what: string; most: number; sizeIn(report: Report): number | undefined }[] = [
   { what: "nodes in its cluster", most: 100, sizeIn: ({ nodes }) => nodes.length },
   { what: "buckets", most: 5000, sizeIn: ({ buckets }) => buckets?.length },
-  { what: "connections of clients", most: 5000, sizeIn: ({ process }) => process?.connections },
-  { what: "GB in its store", most: 8, sizeIn: ({ process }) => Math.floor((process?.storeBytes ?? 0) / 1e9) },
+  { what: "connections of clients", most: 5000, sizeIn: ({ process }) => process.connections },
+  { what: "GB in its store", most: 8, sizeIn: ({ process }) => Math.floor((process.storeBytes ?? 0) / 1e9) },
 ];
 
 /** For each size, the node at which it is largest speaks for all. */

@@ -5,7 +5,7 @@ import type { ClusterStatus, RingStatus } from "../../api/reports/reports.js";
 import { list } from "../../util/words.js";
 
 type Settings = Pick<ClusterStatus["defaults"], "consistency" | "placement">;
-type Level = NonNullable<Settings["consistency"]>["read"];
+type Level = Settings["consistency"]["read"];
 
 export interface LevelsView {
   readonly nodes: readonly { readonly node: string; readonly datacenter?: string }[];
@@ -37,7 +37,7 @@ export function unmetLevelsText(
     if (!known.has(name)) known.set(name, placements?.[placement]?.owners.some((each) => !isMet(level, each)) === true);
     return known.get(name);
   };
-  const textOf = (name: string, { consistency, placement = 0 }: Settings = {}) => {
+  const textOf = (name: string, { consistency, placement = 0 }: Partial<Settings> = {}) => {
     const levels = new Set(
       Object.values(consistency ?? {}).filter((each) => each !== "QUORUM" && fails(each, placement)),
     );
