@@ -24,7 +24,7 @@ const open = new Set<() => Promise<void>>();
 let onInterrupt: (() => void) | undefined;
 let hasSignal = false;
 let working = 0;
-let offSignals: (() => void) | undefined;
+let signals: Disposable | undefined;
 
 /**
  * Has Ctrl-C call `interrupt` while there is something to close. At other times the signal itself ends the process: a
@@ -41,7 +41,7 @@ export function interruptWith(interrupt: () => void): void {
 export async function closingAfter<Result>(work: (keep: Keep) => Promise<Result>): Promise<Result> {
   const opened: Array<() => Promise<void>> = [];
   if (working++ === 0 && onInterrupt !== undefined)
-    offSignals = onStopSignals(onInterrupt, () => process.exit(INTERRUPTED));
+    signals = onStopSignals(onInterrupt, () => process.exit(INTERRUPTED));
   try {
     return await work((thing) => {
       opened.unshift(closer(thing));
@@ -49,7 +49,7 @@ export async function closingAfter<Result>(work: (keep: Keep) => Promise<Result>
     });
   } finally {
     for (const close of opened) await close();
-    if (--working === 0) offSignals?.();
+    if (--working === 0) signals?.[Symbol.dispose]();
   }
 }
 

@@ -64,14 +64,14 @@ const SAME_KEYSTROKE_MS = 400;
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
 /**
- * Calls `onFirst` at the first Ctrl-C, to stop the command, and `onSecond` at the second, to end it at once. Returns a
- * function that removes the handlers.
+ * Calls `onFirst` at the first Ctrl-C, to stop the command, and `onSecond` at the second, to end it at once. Disposing
+ * of the result removes the handlers.
  */
 export function onStopSignals(
   onFirst: () => void,
   onSecond = (): void => process.exit(EXIT.failure),
   ignored: readonly NodeJS.Signals[] = [],
-): () => void {
+): Disposable {
   let firstMs: number | undefined;
   let isSecondDone = false;
   const onSignal = (signal: NodeJS.Signals) => {
@@ -86,22 +86,24 @@ export function onStopSignals(
     }
   };
   for (const signal of SIGNALS) process.on(signal, onSignal);
-  return () => {
-    for (const signal of SIGNALS) process.off(signal, onSignal);
+  return {
+    [Symbol.dispose]() {
+      for (const signal of SIGNALS) process.off(signal, onSignal);
+    },
   };
 }
 
 /** Pauses that Ctrl-C ends early. */
 export class Waits implements Disposable {
-  private readonly offSignals: () => void;
+  private readonly signals: Disposable;
   private readonly stopping = new AbortController();
 
   constructor(onSecond: () => void) {
-    this.offSignals = onStopSignals(() => this.stopping.abort(), onSecond);
+    this.signals = onStopSignals(() => this.stopping.abort(), onSecond);
   }
 
   [Symbol.dispose](): void {
-    this.offSignals();
+    this.signals[Symbol.dispose]();
   }
 
   /** Resolves to false when Ctrl-C came during the wait, or before it. */

@@ -33,21 +33,16 @@ export async function bench(options: BenchOptions, given: WordedOptions): Promis
 
 async function measureWithProgress(settings: Settings, options: BenchOptions): Promise<Measurement> {
   const stopping = new AbortController();
-  const offSignals = onStopSignals(() => stopping.abort());
+  using _signals = onStopSignals(() => stopping.abort());
   let current: { share: number | undefined; text: string } = { share: undefined, text: "starting" };
-  const line = new ProgressLine(() => current);
-  try {
-    return await measure(settings, options, {
-      signal: stopping.signal,
-      onStep: (text) => line.interject(text),
-      onProgress: (share, text) => {
-        current = { share, text };
-      },
-    });
-  } finally {
-    line.end();
-    offSignals();
-  }
+  using line = new ProgressLine(() => current);
+  return await measure(settings, options, {
+    signal: stopping.signal,
+    onStep: (text) => line.interject(text),
+    onProgress: (share, text) => {
+      current = { share, text };
+    },
+  });
 }
 
 /** Refuses a file before the run, not minutes later. */

@@ -37,16 +37,12 @@ export async function printChanges(name: string, options: ChangesOptions): Promi
   const { cursorFile, follow } = options;
   let after = (cursorFile === undefined ? undefined : savedCursor(cursorFile)) ?? options.after ?? "start";
   const reader = new PageReader(await openCluster(options, RESPONSE_TIMEOUT_MS), bucket, options);
-  const offSignals = onStopSignals(() => reader.stop());
-  try {
-    for (let page = await reader.read(after); page !== undefined; page = await reader.read(after)) {
-      await write(page.changes.map((change) => `${lineOf(change)}\n`).join(""));
-      after = page.next;
-      if (cursorFile !== undefined) saveCursor(cursorFile, after);
-      if (!follow && !page.hasMore) break;
-    }
-  } finally {
-    offSignals();
+  using _signals = onStopSignals(() => reader.stop());
+  for (let page = await reader.read(after); page !== undefined; page = await reader.read(after)) {
+    await write(page.changes.map((change) => `${lineOf(change)}\n`).join(""));
+    after = page.next;
+    if (cursorFile !== undefined) saveCursor(cursorFile, after);
+    if (!follow && !page.hasMore) break;
   }
   if (cursorFile === undefined) say(`to go on from here, add: --after=${after}`);
   return EXIT.ok;

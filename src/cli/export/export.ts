@@ -95,17 +95,14 @@ async function exportFrom(
         );
   const run = new ExportRun(source, output, table ?? linesOf(format, bucket, source.type));
   const line = new ProgressLine(() => run.progressState(line.elapsedMs));
-  const offSignals = onStopSignals(() => run.stop());
   try {
+    using _signals = onStopSignals(() => run.stop());
+    using _progress = line;
     await run.finish();
   } catch (error) {
-    line.end();
     const resumeHint = output.resumeHint();
     if (error instanceof CommandFailure && resumeHint !== undefined) say(resumeHint);
     throw error;
-  } finally {
-    line.end();
-    offSignals();
   }
   if (run.records > 0) for (const notice of table?.notices() ?? []) say(notice);
   await source.saySettings(run.records);

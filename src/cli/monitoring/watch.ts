@@ -29,13 +29,8 @@ const HEAD_EVERY_LINES = 20;
 export async function watch(options: WatchOptions): Promise<ExitCode> {
   const linesMax = options.count === undefined ? Number.POSITIVE_INFINITY : countOf("--count", options.count);
   const watching = new Watching(await targetsOf(options), options.json === true, linesMax);
-  const offSignals = onStopSignals(watching.ending.resolve, () => process.exit(EXIT.ok));
-  try {
-    await watching.ending.promise;
-  } finally {
-    watching.stop();
-    offSignals();
-  }
+  using _signals = onStopSignals(watching.ending.resolve, () => process.exit(EXIT.ok));
+  await watching.ending.promise.finally(() => watching.stop());
   return EXIT.ok;
 }
 

@@ -56,17 +56,13 @@ function lessonNamed(name: string): Lesson {
 
 async function walk(chosen: Lesson, run: LessonRun): Promise<void> {
   // The terminal keeps its own line editing, and so Ctrl-C stays a signal.
-  const input = createInterface({ input: invocation().stdin, terminal: false });
+  using input = createInterface({ input: invocation().stdin, terminal: false });
   const lines = input[Symbol.asyncIterator]();
-  try {
-    print(`\n${paint("bold", chosen.title)}\n${prose(chosen.lead)}`);
-    for (let step = run.next; step !== undefined; step = run.next) {
-      print(`\n${paint("bold", `${run.done + 1}. ${step.title}`)}\n${prose(step.text)}\n\n${prose(step.question)}`);
-      for (const [index, option] of step.options.entries()) print(`  ${index + 1}) ${option}`);
-      showSeen(step, await run.step(await guessOf(lines, step.options.length)));
-    }
-  } finally {
-    input.close();
+  print(`\n${paint("bold", chosen.title)}\n${prose(chosen.lead)}`);
+  for (let step = run.next; step !== undefined; step = run.next) {
+    print(`\n${paint("bold", `${run.done + 1}. ${step.title}`)}\n${prose(step.text)}\n\n${prose(step.question)}`);
+    for (const [index, option] of step.options.entries()) print(`  ${index + 1}) ${option}`);
+    showSeen(step, await run.step(await guessOf(lines, step.options.length)));
   }
   const { text, code } = chosen.moral;
   print(`\n${paint("bold", "In practice")}\n${prose(text)}\n\n${asTyped(code).replace(/^/gm, "  ")}`);

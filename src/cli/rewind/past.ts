@@ -29,7 +29,7 @@ export const POLL_MS = 500;
 /** The options that decide which files give a time. */
 const FILE_OPTIONS = ["fromBackup", "archive", "source", "at", "force", "allowInconsistent"] as const;
 
-export class Past {
+export class Past implements Disposable {
   /** The time whose contents are written. */
   readonly source: BackupSource;
   /** The definition of the table at that time, unless an ordinary bucket is read. */
@@ -95,6 +95,10 @@ export class Past {
     if (this.isLimited && to <= from) throw usage(`the end of the mistake, ${to}, must be later than ${from}`);
     if (until.bucket.isKnown && storedKindOf(until) !== storedKindOf(source))
       throw failure(`the bucket had another type at ${until.asOf}: leave out --until, and name a new one with --into`);
+  }
+
+  [Symbol.dispose](): void {
+    this.close();
   }
 
   /** Whether only the records of a mistake are rewound. */

@@ -34,26 +34,21 @@ export async function rewindBucket(name: string, options: RewindOptions): Promis
   const cluster = await openCluster(options);
   const status = await askJson<ClusterStatus>(cluster, "/v1/cluster");
 
-  const past = await Past.open(name, options);
+  using past = await Past.open(name, options);
   // An exit removes the temporary files of `--as-of`, which the signal itself would leave behind.
-  const offSignals = onStopSignals(() => process.exit(EXIT.failure));
-  try {
-    const { source, table } = past;
-    const other = past.otherCluster(status);
-    if (other !== undefined && options.into === undefined)
-      throw failure(`${other}: ${past.isLimited ? "leave out --until, and " : ""}add --into ${name} if you mean that`);
-    if (other === undefined && past.lacksId)
-      say("warning: the backup is too old to have a cluster id, so only the clusters' names were compared");
+  using _signals = onStopSignals(() => process.exit(EXIT.failure));
+  const { source, table } = past;
+  const other = past.otherCluster(status);
+  if (other !== undefined && options.into === undefined)
+    throw failure(`${other}: ${past.isLimited ? "leave out --until, and " : ""}add --into ${name} if you mean that`);
+  if (other === undefined && past.lacksId)
+    say("warning: the backup is too old to have a cluster id, so only the clusters' names were compared");
 
-    const target = await (table === undefined
-      ? bucketTarget(cluster, status, options.into ?? name, source, options)
-      : tableTarget(cluster, status, options.into, source, table, options));
-    await new Rewind(name, options, past, target, status).run();
-    return EXIT.ok;
-  } finally {
-    offSignals();
-    past.close();
-  }
+  const target = await (table === undefined
+    ? bucketTarget(cluster, status, options.into ?? name, source, options)
+    : tableTarget(cluster, status, options.into, source, table, options));
+  await new Rewind(name, options, past, target, status).run();
+  return EXIT.ok;
 }
 
 class Rewind {

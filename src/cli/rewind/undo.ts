@@ -104,18 +104,14 @@ export class Undo {
 
   private async rehearse(undo: RewindOptions): Promise<void> {
     const { target } = this;
-    const past = await Past.open(target, undo, this.past);
-    try {
-      const other = past.otherCluster(this.status);
-      if (other !== undefined) throw failure(other);
-      if (undo.asOf !== undefined && !this.isWrittenByCluster(undo))
-        throw failure(`that archive lacks the present files of ${this.status.self}, so it may be of another cluster`);
-      if (past.table === undefined && this.past.table !== undefined)
-        throw failure(`${target} is the name of a bucket too: name the table's own bucket with --into`);
-      for await (const _ of past.isLimited ? past.mistakes(target) : past.source.pages({ prefix: undo.prefix }));
-    } finally {
-      past.close();
-    }
+    using past = await Past.open(target, undo, this.past);
+    const other = past.otherCluster(this.status);
+    if (other !== undefined) throw failure(other);
+    if (undo.asOf !== undefined && !this.isWrittenByCluster(undo))
+      throw failure(`that archive lacks the present files of ${this.status.self}, so it may be of another cluster`);
+    if (past.table === undefined && this.past.table !== undefined)
+      throw failure(`${target} is the name of a bucket too: name the table's own bucket with --into`);
+    for await (const _ of past.isLimited ? past.mistakes(target) : past.source.pages({ prefix: undo.prefix }));
   }
 
   /** A restored copy of a cluster has the id of its original, so only a node's present run tells their archives apart. */

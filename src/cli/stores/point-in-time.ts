@@ -250,8 +250,8 @@ export class PointInTime {
     const { node } = replay;
     const increment = join(this.temporary, `${node}.db`);
     const progress = { share: 0, text: `reading the archive of ${node}`, isStopped: false };
-    const line = new ProgressLine(() => progress);
-    const offSignals = onStopSignals(() => {
+    using _line = new ProgressLine(() => progress);
+    using _signals = onStopSignals(() => {
       progress.isStopped = true;
     });
     const onProgress = async (share: number) => {
@@ -260,17 +260,12 @@ export class PointInTime {
       if (progress.isStopped) throw failure("stopped before the end");
     };
 
-    try {
-      rmSync(increment, { force: true });
-      const result = await fold(replay, { atMs: this.atMs, increment, bucket: this.options.bucket, onProgress });
-      if ("backup" in result) this.folded.set(node, result);
-      else this.failures.set(node, result.reason);
-      if ("damaged" in result) this.damaged.add(result.damaged);
-      return result;
-    } finally {
-      line.end();
-      offSignals();
-    }
+    rmSync(increment, { force: true });
+    const result = await fold(replay, { atMs: this.atMs, increment, bucket: this.options.bucket, onProgress });
+    if ("backup" in result) this.folded.set(node, result);
+    else this.failures.set(node, result.reason);
+    if ("damaged" in result) this.damaged.add(result.damaged);
+    return result;
   }
 
   /** `lacking` are the missing replicas of the partitions that have too few, by the layout of the very time. */

@@ -353,11 +353,7 @@ export class HintStore {
   }
 
   private indexOf(target: NodeId): HintIndex {
-    const known = this.indexes.get(target);
-    if (known !== undefined) return known;
-    const index = new HintIndex();
-    this.indexes.set(target, index);
-    return index;
+    return this.indexes.getOrInsertComputed(target, () => new HintIndex());
   }
 
   private gauge(target: NodeId): void {

@@ -106,9 +106,7 @@ const digests = new WeakMap<SharedSettings["buckets"], Uint8Array>();
 
 export function digestOfBuckets({ buckets, redeclared }: SharedSettings): Uint8Array {
   const text = () => settingsText({ node: new Map(), defaults: new Map(), buckets, redeclared });
-  const digest = digests.get(buckets) ?? createHash("sha256").update(text()).digest();
-  digests.set(buckets, digest);
-  return digest;
+  return digests.getOrInsertComputed(buckets, () => createHash("sha256").update(text()).digest());
 }
 
 export function readSettings(reader: Reader, bytesMax: number): SharedSettings {

@@ -83,14 +83,11 @@ export class Subscriptions {
 const encoded = new WeakMap<PublishedMessage, Buffer>();
 
 function fieldsOf(message: PublishedMessage): Buffer {
-  const known = encoded.get(message);
-  if (known !== undefined) return known;
-  const { channel, bytes } = message;
-  const text = textOf(bytes);
-  const data = text === undefined ? { channel, base64: asBuffer(bytes).toString("base64") } : { channel, text };
-  const fields = Buffer.from(`${JSON.stringify(data).slice(1)}\n\n`);
-  encoded.set(message, fields);
-  return fields;
+  return encoded.getOrInsertComputed(message, ({ channel, bytes }) => {
+    const text = textOf(bytes);
+    const data = text === undefined ? { channel, base64: asBuffer(bytes).toString("base64") } : { channel, text };
+    return Buffer.from(`${JSON.stringify(data).slice(1)}\n\n`);
+  });
 }
 
 class Stream {
