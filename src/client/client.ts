@@ -50,7 +50,7 @@ import { CallQueue } from "./conditional/call-queue.js";
 import { CallWindow } from "./conditional/call-window.js";
 import { Locks } from "./conditional/locks.js";
 import { badRequest, closedError } from "./errors.js";
-import { ClientErrors, explainFailedItems, wrongType } from "./explanations/call-errors.js";
+import { ClientErrors, explainFailedItems } from "./explanations/call-errors.js";
 import { Watches } from "./feed/watches.js";
 import { publish } from "./messaging/publish.js";
 import { Subscriptions } from "./messaging/subscriptions.js";
@@ -421,7 +421,7 @@ export class MurmurClient<DefaultLevel extends string = string> {
   ): Promise<BucketDescription> {
     const { buckets, defaults } = await this.asOneCall("describeBucket", name, (deps) => {
       checkBucket(name);
-      if (options === null) throw wrongType("describeBucket takes its options as an object, not null");
+      if (options === null) throw badRequest("describeBucket takes its options as an object, not null");
       return learnNow(deps, options);
     });
     const { type, cells, writes, ttlMs } = buckets.find(({ bucket }) => bucket === name) ?? defaults;

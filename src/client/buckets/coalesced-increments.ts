@@ -16,7 +16,7 @@ import {
   listenForAbort,
 } from "../checks/arguments.js";
 import { badRequest, ClosedError, MurmurError, nameCaller, OverloadedError, TimeoutError } from "../errors.js";
-import { BucketErrors, wrongType } from "../explanations/call-errors.js";
+import { BucketErrors } from "../explanations/call-errors.js";
 import type { AttemptFailure } from "../requests/attempt-failure.js";
 import { askAny, type JsonResponse } from "../requests/cluster-call.js";
 import type { Closable } from "../requests/deps.js";
@@ -410,7 +410,7 @@ export async function addMany(
   const idempotencyKey = idempotencyKeyOf(options.idempotencyKey, shared.world.random);
   const sumsByKey = new SumsByKey(bucket, idempotencyKey, expiryOfChange(options));
   if (!(Symbol.iterator in Object(increments)))
-    throw wrongType(`addMany takes a list of pairs, such as [['home', 1]], not ${described(increments)}`);
+    throw badRequest(`addMany takes a list of pairs, such as [['home', 1]], not ${described(increments)}`);
   for (const [key, by] of increments) sumsByKey.add(key, by);
   const { sums, sumOfEach } = sumsByKey;
   const timeoutMs = checkedTimeout(options.timeoutMs ?? shared.timeoutMs);

@@ -9,7 +9,6 @@ import { PASSED_OPTIONS } from "../../api/passed-options.js";
 import { foreignSetting } from "../../util/foreign-settings.js";
 import { nearestName } from "../../util/text.js";
 import { badRequest } from "../errors.js";
-import { wrongType } from "../explanations/call-errors.js";
 import { INCREMENTS_OF_CELLS } from "../explanations/type-advice.js";
 import type { ChangesOptions, FollowOptions, WatchOptions } from "../feed/types.js";
 import type { PublishOptions, SubscribeOptions } from "../messaging/types.js";
@@ -287,11 +286,10 @@ export function snapshotOfOptions<Options extends object>(call: MethodName, opti
 
 /** What a call has always passed over stays allowed, such as the index that `keys.map(get)` gives as options. */
 function checkNonObject(call: MethodName, place: string, given: unknown): void {
-  const detail = () => `${place} takes its options as an object, not ${JSON.stringify(given)}; ${allOf(call)}`;
-  const isNumber = typeof given === "number";
-  if (typeof given === "string" || (isNumber && (call === "put" || call === "lock"))) throw badRequest(detail());
-  const takesNull = call === "create" || call === "compareAndSet";
-  if ((given === null && !takesNull) || (isNumber && /^(delete|clear)/.test(call))) throw wrongType(detail());
+  const isWrongNumber = typeof given === "number" && /^(put$|lock$|delete|clear)/.test(call);
+  const isWrongNull = given === null && call !== "create" && call !== "compareAndSet";
+  if (typeof given === "string" || isWrongNumber || isWrongNull)
+    throw badRequest(`${place} takes its options as an object, not ${JSON.stringify(given)}; ${allOf(call)}`);
 }
 
 export function checkBucketOptions(options: object): void {
