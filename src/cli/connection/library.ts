@@ -2,9 +2,11 @@
  * The client library, for commands that work for long: it chooses among the nodes, and repeats what is safe to repeat.
  */
 
+import type { ClusterStatus } from "../../api/reports/reports.js";
 import { MurmurClient, type MurmurError } from "../../client/client.js";
+import { versionRefusal } from "../../client/cluster/node-version.js";
 import { foreignStatusOf, mayBeForCaller } from "../../client/requests/foreign-responses.js";
-import { CommandFailure, EXIT } from "../exit.js";
+import { CommandFailure, EXIT, failure } from "../exit.js";
 import { type Cluster, failureOf } from "./cluster.js";
 import { trustedCa } from "./tls.js";
 import { tokenHeaders } from "./token.js";
@@ -27,6 +29,12 @@ export function clientOf(
     ca: urls[0]?.startsWith("https:") ? trustedCa() : undefined,
     headersFor: (url) => ({ ...headers.get(url), ...expected?.headers }),
   });
+}
+
+/** Ends a command before its first write to a node that is too old, which would refuse only some of its records. */
+export function refuseIfTooOld({ self, version }: ClusterStatus): void {
+  const refusal = versionRefusal(self, version);
+  if (refusal !== undefined) throw failure(refusal);
 }
 
 /** The failure that ends the command, from an error of the library. Without a status, no node has responded. */

@@ -7,6 +7,7 @@ import type { ClusterStatus } from "../../api/reports/reports.js";
 import { DEFAULT_LIMITS } from "../../core/config/limits.js";
 import { confirm } from "../confirm.js";
 import { askJson, openCluster } from "../connection/cluster.js";
+import { refuseIfTooOld } from "../connection/library.js";
 import { CommandFailure, EXIT, type ExitCode, failure, onStopSignals } from "../exit.js";
 import { shareBefore } from "../export/from-cluster.js";
 import { inOneLine } from "../output/one-line.js";
@@ -33,6 +34,7 @@ export async function rewindBucket(name: string, options: RewindOptions): Promis
   checkOptions(name, options);
   const cluster = await openCluster(options);
   const status = await askJson<ClusterStatus>(cluster, "/v1/cluster");
+  refuseIfTooOld(status);
 
   using past = await Past.open(name, options);
   // An exit removes the temporary files of `--as-of`, which the signal itself would leave behind.

@@ -1,6 +1,6 @@
 /** The release before the last one is refused with the remedy, and a mistaken upgrade beside it can be taken back. */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { PREVIOUS_RELEASE } from "../../../src/core/previous-release.js";
@@ -57,6 +57,9 @@ test("a node that was upgraded by mistake can go back, until a peer has accepted
   await old.oldClient().bucket("users").put("ada", 1, ALL);
   const tooOld = new RegExp(`needs ${PREVIOUS_RELEASE} or later: upgrade the nodes before their clients`);
   await assert.rejects(old.ourClient().bucket("users").get("ada"), tooOld);
+  const file = join(temporaryFolder(), "users.ndjson");
+  writeFileSync(file, '{"id":"eve"}\n');
+  assert.match((await murmur(["import", file, "--bucket", "users", "--key", "id", "--node", n1.url])).stderr, tooOld);
 
   await cluster.drain("n3");
   n3.launch = undefined;
