@@ -19,7 +19,6 @@ import type { ClearRequest } from "../core/coordinator/rows/clear.js";
 import type { RangeOutcome, RangeRequest } from "../core/coordinator/rows/range.js";
 import { ROW } from "../core/crdt/registry.js";
 import type { FindOutcome, FindRequest } from "../core/indexes/find.js";
-import { VERSION } from "../core/membership/cluster-version.js";
 import type { PeerSettings } from "../core/membership/peer-settings.js";
 import { Node } from "../core/node/node.js";
 import type { Log, NodeId } from "../core/ports.js";
@@ -168,10 +167,7 @@ export class SimCluster {
       self: id,
       newCluster,
       peerSettings,
-      peerVersions: {
-        isUpgraded: (peer) => this.network.versionOf(peer) >= VERSION && this.network.versionOf(id) >= VERSION,
-        refusePreviousRelease() {},
-      },
+      peerVersions: { isUpgraded: () => true, refusePreviousRelease() {} },
       hasLog,
       cacheBounds,
       onState: ({ state }) => this.options.onState?.(id, state),

@@ -13,7 +13,6 @@
  */
 
 import { DEFAULT_LIMITS } from "../core/config/limits.js";
-import { VERSION } from "../core/membership/cluster-version.js";
 import type { Lane, NodeId, Transport } from "../core/ports.js";
 import { LaneQueue, laneBytes } from "../core/rpc/lanes.js";
 import { assert } from "../util/assert.js";
@@ -65,8 +64,6 @@ export class SimNetwork {
   msPerFrame = 0;
   /** How many bytes a node may send to one peer in one turn, by lane. */
   laneBytes: Readonly<Record<Lane, number>> = laneBytes(DEFAULT_LIMITS);
-  /** The versions that nodes tell, if not that of this release. They run the same code all the same. */
-  readonly versions = new Map<NodeId, number>();
   /** Nodes that count as not connected with any peer, as just before or after a connection. Their frames still travel. */
   readonly unconnected = new Set<NodeId>();
   readonly statistics: NetworkStatistics = { sent: 0, delivered: 0, duplicated: 0, lost: 0 };
@@ -118,10 +115,6 @@ export class SimNetwork {
         for (const from of group) for (const to of other) this.cut(from, to);
       }
     }
-  }
-
-  versionOf(node: NodeId): number {
-    return this.versions.get(node) ?? VERSION;
   }
 
   /** Ends all cuts. */
