@@ -241,13 +241,8 @@ function* entriesBetween(table: Table, from: Uint8Array, to: Uint8Array): Genera
 }
 
 function withReaders<Result>(files: readonly string[], use: (readers: readonly Connection[]) => Result): Result {
-  const readers: Connection[] = [];
-  try {
-    for (const file of files) readers.push(openReader(file));
-    return use(readers);
-  } finally {
-    for (const reader of readers) reader.close();
-  }
+  using readers = new DisposableStack();
+  return use(files.map((file) => readers.adopt(openReader(file), (reader) => reader.close())));
 }
 
 /** Opens a file to read it. SQLite's errors do not name the file, so this one does. */

@@ -56,7 +56,7 @@ export class Snapshots {
   }
 
   /** Ends the threads that still wait. */
-  async close(): Promise<void> {
+  async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.threads.map((thread) => thread.copy(undefined)));
   }
 }

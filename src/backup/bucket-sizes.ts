@@ -14,21 +14,17 @@ import { JOINED } from "../machine/storage/table.js";
 /** Returns the sizes in the order of the buckets' names. Throws if the file cannot be read. */
 export function bucketSizesIn(store: string): BucketSize[] {
   cacheFile(store);
-  const reader = connectReader(store);
+  using reader = connectReader(store);
+  if (!hasLargeTable(tableFormatOf(reader))) return sizesOf(reader, "rows");
   try {
-    if (!hasLargeTable(tableFormatOf(reader))) return sizesOf(reader, "rows");
-    try {
-      return sizesOf(
-        reader,
-        "(SELECT key, value FROM rows WHERE typeof(value) = 'blob' UNION ALL SELECT key, value FROM large)",
-      );
-    } catch {
-      // A damaged page stays in `large` after its records were repaired. The slower way through the keys does not meet
-      // it.
-      return sizesOf(reader, JOINED);
-    }
-  } finally {
-    reader.close();
+    return sizesOf(
+      reader,
+      "(SELECT key, value FROM rows WHERE typeof(value) = 'blob' UNION ALL SELECT key, value FROM large)",
+    );
+  } catch {
+    // A damaged page stays in `large` after its records were repaired. The slower way through the keys does not meet
+    // it.
+    return sizesOf(reader, JOINED);
   }
 }
 

@@ -3,7 +3,7 @@
  */
 import { existsSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { type Connection, connect } from "../machine/storage/open.js";
+import { connect } from "../machine/storage/open.js";
 
 /** A period of the wall clock in which a store did not change, and at whose end no node ran on it. */
 export interface StoppedPeriod {
@@ -14,10 +14,9 @@ export interface StoppedPeriod {
 /** Returns null if a node runs on the store, or has changed it since `sinceMs`, or if that cannot be told. */
 export function stoppedPeriodOf(store: string, sinceMs: number): StoppedPeriod | null {
   const lockFile = join(dirname(store), "lock.db");
-  let lock: Connection | undefined;
   try {
     // The read fails while a node has the lock. A node that starts just now waits for the end of the read.
-    if (existsSync(lockFile)) lock = connect(lockFile);
+    using lock = existsSync(lockFile) ? connect(lockFile) : undefined;
     lock?.pragma("schema_version");
     const toMs = Date.now();
 
@@ -27,7 +26,5 @@ export function stoppedPeriodOf(store: string, sinceMs: number): StoppedPeriod |
     return fromMs <= sinceMs ? { fromMs, toMs } : null;
   } catch {
     return null;
-  } finally {
-    lock?.close();
   }
 }

@@ -153,8 +153,7 @@ export class LossHistory implements Losses {
   }
 
   private nameOfKey(key: number): string {
-    if (!this.names.has(key)) this.names.set(key, bytesToMapKey(keyOf(key)));
-    return this.names.get(key) as string;
+    return this.names.getOrInsertComputed(key, () => bytesToMapKey(keyOf(key)));
   }
 }
 

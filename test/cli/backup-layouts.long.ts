@@ -203,6 +203,6 @@ test("the snapshots of all stores are opened within `open`, also if there are mo
   const before = readdirSync(folder).length;
   await snapshots.open();
   const after = readdirSync(folder).length;
-  await snapshots.close();
+  await snapshots[Symbol.asyncDispose]();
   assert.deepEqual([before, after], [0, stores.length]);
 });

@@ -79,7 +79,7 @@ function reportReady(children: readonly NodeProcess[], started: readonly ReadyRe
 /** Waits until all nodes have started, or one cannot start. */
 async function startAll(children: readonly NodeProcess[], logs: NodeLogs): Promise<Start> {
   const starting = new Set(children.map(({ id }) => id));
-  const overdue = setTimeout(() => {
+  using _overdue = setTimeout(() => {
     say(`still starting: ${[...starting].join(", ")}`);
     logs.showWarningsSoFar();
   }, START_EXPECTED_MS);
@@ -93,8 +93,6 @@ async function startAll(children: readonly NodeProcess[], logs: NodeLogs): Promi
     return { started: await Promise.all(reports) };
   } catch (error) {
     return { failure: (error as Error).message };
-  } finally {
-    clearTimeout(overdue);
   }
 }
 

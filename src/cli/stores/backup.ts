@@ -153,19 +153,15 @@ async function copyStores(dir: string, here: StoresHere, options: BackupOptions)
   // An open snapshot lets its node's write-ahead log grow. So a host first waits until the folder is free, unless
   // it shares a hold with other hosts.
   const early = together ? undefined : await backupWhenFree(dir, config.cluster, { timeout, timeoutMs });
-  const snapshots = await Snapshots.prepare(stores);
-  try {
-    const openedMs = Date.now();
-    const hold = await openWithinHold(here, snapshots, options);
-    const periods = stores.map((store) => stoppedPeriodOf(store, openedMs));
-    const fresh =
-      early ?? (await backupWhenFree(dir, config.cluster, { timeout, timeoutMs }, ownSecondMs(here, openedMs)));
-    const plans = nodes.map((node, index) => ({ node, stopped: periods[index] ?? null, ...fresh.plan(node) }));
-    const results = await snapshots.copy(plans.map(({ earlier, target }) => ({ files: earlier, target })));
-    return { fresh, hold, copies: plans.map((plan, index) => ({ ...plan, result: results[index] as JobResult })) };
-  } finally {
-    await snapshots.close();
-  }
+  await using snapshots = await Snapshots.prepare(stores);
+  const openedMs = Date.now();
+  const hold = await openWithinHold(here, snapshots, options);
+  const periods = stores.map((store) => stoppedPeriodOf(store, openedMs));
+  const fresh =
+    early ?? (await backupWhenFree(dir, config.cluster, { timeout, timeoutMs }, ownSecondMs(here, openedMs)));
+  const plans = nodes.map((node, index) => ({ node, stopped: periods[index] ?? null, ...fresh.plan(node) }));
+  const results = await snapshots.copy(plans.map(({ earlier, target }) => ({ files: earlier, target })));
+  return { fresh, hold, copies: plans.map((plan, index) => ({ ...plan, result: results[index] as JobResult })) };
 }
 
 /**

@@ -272,29 +272,27 @@ export class PointInTime {
   private inspect(): { members: string[]; lacking: string[]; hasTransactions: boolean } {
     const { bucket } = this.options;
     const present = [...this.folded.keys()];
-    const parts: OpenPart[] = [];
-    try {
-      for (const [node, { backup }] of this.folded) parts.push(new OpenPart(this.clusterFolder, node, backup));
-      const coverage = withRemedy(this.clusterFolder, () => new Coverage(parts));
-      const noted = parts.flatMap(({ buckets }) => buckets);
-      const only = bucket === undefined ? undefined : bucketInBackup(bucket, coverage, noted);
-      // The outcome of a transaction may lie in any other agreed bucket.
-      const related = noted.filter(({ type }) => only?.kind.isAgreed && kindOfStoredType(type).isAgreed);
-      const placements = only && new Set([only, ...related].map(({ placement }) => placement));
+    using opened = new DisposableStack();
+    const parts = Array.from(this.folded, ([node, { backup }]) =>
+      opened.adopt(new OpenPart(this.clusterFolder, node, backup), (part) => part.close()),
+    );
+    const coverage = withRemedy(this.clusterFolder, () => new Coverage(parts));
+    const noted = parts.flatMap(({ buckets }) => buckets);
+    const only = bucket === undefined ? undefined : bucketInBackup(bucket, coverage, noted);
+    // The outcome of a transaction may lie in any other agreed bucket.
+    const related = noted.filter(({ type }) => only?.kind.isAgreed && kindOfStoredType(type).isAgreed);
+    const placements = only && new Set([only, ...related].map(({ placement }) => placement));
 
-      const lacking = new Set<string>();
-      for (const placement of placements ?? coverage.layout.owners.keys()) {
-        for (let partition = 0; partition < coverage.partitions; partition++) {
-          const { replicas, ready } = coverage.of(placement, partition);
-          const readyNodes = ready.map(({ part }) => part.node);
-          for (const node of lackingReplicas(replicas, present, readyNodes)) lacking.add(node);
-        }
+    const lacking = new Set<string>();
+    for (const placement of placements ?? coverage.layout.owners.keys()) {
+      for (let partition = 0; partition < coverage.partitions; partition++) {
+        const { replicas, ready } = coverage.of(placement, partition);
+        const readyNodes = ready.map(({ part }) => part.node);
+        for (const node of lackingReplicas(replicas, present, readyNodes)) lacking.add(node);
       }
-      const hasTransactions = parts.some(({ part }) => part.hasHadTransactions);
-      return { members: restoredMembers(parts.map(({ part }) => part)), lacking: [...lacking].sort(), hasTransactions };
-    } finally {
-      for (const part of parts) part.close();
     }
+    const hasTransactions = parts.some(({ part }) => part.hasHadTransactions);
+    return { members: restoredMembers(parts.map(({ part }) => part)), lacking: [...lacking].sort(), hasTransactions };
   }
 
   private async refuseUnlessForced(lacking: readonly string[]): Promise<void> {

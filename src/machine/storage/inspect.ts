@@ -39,19 +39,15 @@ function inspect<Result>(dir: string, read: Read<Result>): Inspection<Result> {
   if (fileAt(file) === undefined) return { kind: "new" };
   // SQLite would not say why it cannot open the file.
   accessSync(file, constants.R_OK);
-  const reader = connectReader(file);
-  try {
-    if (checkFormat(reader, file).isNew) return { kind: "new" };
-    const table = new Table(reader);
-    const result = read({
-      durable: (key) => table.get(key),
-      scan: (from, to, rowsMax, bytesMax = Number.POSITIVE_INFINITY, order = undefined) =>
-        table.scan(from, to, rowsMax, bytesMax, order),
-    });
-    return { kind: "read", result };
-  } finally {
-    reader.close();
-  }
+  using reader = connectReader(file);
+  if (checkFormat(reader, file).isNew) return { kind: "new" };
+  const table = new Table(reader);
+  const result = read({
+    durable: (key) => table.get(key),
+    scan: (from, to, rowsMax, bytesMax = Number.POSITIVE_INFINITY, order = undefined) =>
+      table.scan(from, to, rowsMax, bytesMax, order),
+  });
+  return { kind: "read", result };
 }
 
 /** Returns undefined if the file is missing. Throws if it is a directory, or lies under a file. */

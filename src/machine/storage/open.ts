@@ -171,12 +171,12 @@ export function openLock(file: string): Connection {
  * checkpoints are off, because they would block the event loop. `fullfsync` is for macOS, where a plain sync leaves the
  * data in the cache of the drive.
  */
-export function connect(file: string): Connection {
+export function connect(file: string): Connection & Disposable {
   const Database = loadSqlite();
   const connection = new Database(file, { timeout: BUSY_MS_MAX });
   try {
     connection.exec("PRAGMA synchronous = NORMAL; PRAGMA wal_autocheckpoint = 0; PRAGMA fullfsync = ON");
-    return connection;
+    return disposable(connection);
   } catch (error) {
     connection.close();
     throw error;
@@ -268,11 +268,15 @@ export function writeStore<Result>(
  * Opens a store to read it only, also while a node uses it. Another process may have it locked for a moment, when it
  * opens or closes the store.
  */
-export function connectReader(file: string): Connection {
+export function connectReader(file: string): Connection & Disposable {
   const Database = loadSqlite();
   const reader = new Database(file, { readonly: true, fileMustExist: true, timeout: READER_BUSY_MS_MAX });
   reader.pragma("cell_size_check = ON");
-  return reader;
+  return disposable(reader);
+}
+
+function disposable(connection: Connection): Connection & Disposable {
+  return Object.assign(connection, { [Symbol.dispose]: () => void connection.close() });
 }
 
 /**

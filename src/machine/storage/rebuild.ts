@@ -74,23 +74,19 @@ export function copyRows(file: string): number {
 }
 
 function copyInto(target: string, file: string): number {
-  const from = connect(file);
-  try {
-    const write = (to: Connection) => {
-      const copy = new RowCopier(from, to);
-      if (!copy.walk("ASC")) {
-        copy.walk("DESC");
-        copy.search();
-      }
-      copy.takeLostValues();
-      // The record that gave the store its format may be among the lost ones.
-      raiseFormat(to, formatOf(from));
-      return copy.rows;
-    };
-    return writeStore(target, "WAL", write, tableFormatOf(from));
-  } finally {
-    from.close();
-  }
+  using from = connect(file);
+  const write = (to: Connection) => {
+    const copy = new RowCopier(from, to);
+    if (!copy.walk("ASC")) {
+      copy.walk("DESC");
+      copy.search();
+    }
+    copy.takeLostValues();
+    // The record that gave the store its format may be among the lost ones.
+    raiseFormat(to, formatOf(from));
+    return copy.rows;
+  };
+  return writeStore(target, "WAL", write, tableFormatOf(from));
 }
 
 /** A row as the table `rows` has it: a number is the id of a large value. Damage may give both fields any type. */

@@ -33,9 +33,8 @@ export function unmetLevelsText(
   // Thousands of buckets share a few placements and levels.
   const known = new Map<string, boolean>();
   const fails = (level: Level, placement: number) => {
-    const name = `${level} ${placement}`;
-    if (!known.has(name)) known.set(name, placements?.[placement]?.owners.some((each) => !isMet(level, each)) === true);
-    return known.get(name);
+    const isUnmet = () => placements?.[placement]?.owners.some((each) => !isMet(level, each)) === true;
+    return known.getOrInsertComputed(`${level} ${placement}`, isUnmet);
   };
   const textOf = (name: string, { consistency, placement = 0 }: Partial<Settings> = {}) => {
     const levels = new Set(

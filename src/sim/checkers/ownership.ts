@@ -66,12 +66,7 @@ export class Ownership {
 
   /** The number of a key's replicas: all, and per datacenter. */
   groupsOf(key: number): ReadonlyMap<string, number> {
-    let groups = this.groups.get(key);
-    if (groups === undefined) {
-      groups = new Map([[ALL, this.number], ...this.datacentersOf(key)]);
-      this.groups.set(key, groups);
-    }
-    return groups;
+    return this.groups.getOrInsertComputed(key, () => new Map([[ALL, this.number], ...this.datacentersOf(key)]));
   }
 
   /**
