@@ -24,8 +24,8 @@ function send(method: string, path: string, body?: unknown, more: Record<string,
 
 async function assertRefused(sent: Promise<Response>): Promise<void> {
   const response = await sent;
+  assert.equal(response.status, 400);
   const { detail } = (await response.json()) as { detail: string };
-  assert.equal(response.status, 400, detail);
   assert.match(detail, /^actor is missing.*upgrade a client from before 0\.12\.0, and let a proxy pass/);
 }
 
