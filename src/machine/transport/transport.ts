@@ -98,7 +98,8 @@ export class TcpTransport implements Transport {
     );
     const startMs = clock.nowMs();
     const peerVerdicts = new PeerVerdicts(clock, limits, log, options.onVerdict);
-    const settings = () => peerSettings && { ...peerSettings.own, upgrades: versions?.upgrades };
+    const settings = () =>
+      peerSettings && { ...peerSettings.own, upgrades: versions?.upgrades, members: [...this.links.keys()] };
     let hasLongSettings = false;
     const party: Party = {
       self,

@@ -115,6 +115,20 @@ test("a node with a new disk learns the version of a member that it has never me
   await Promise.all([starting, cluster.start("n3")]);
 });
 
+test("a node of the last release with a new disk learns from this one that no member is older", {
+  skip,
+}, async (context) => {
+  const { cluster, nodes } = await clusterOf(context);
+  const [, n2, n3] = nodes;
+  for (const node of [n2, n3]) node.launch = await launchOf(release, cluster.file);
+  await cluster.start();
+  for (const id of ["n3", "n2"]) await cluster.kill(id);
+  await cluster.wipe("n2");
+  const starting = cluster.start("n2");
+  await eventually(async () => (await versionAt(n2).catch(() => undefined)) === PREVIOUS_VERSION);
+  await Promise.all([starting, cluster.start("n3")]);
+});
+
 test("new data ends an open connection with the last release at once", { skip }, async (context) => {
   const storage = openStorage({ dir: temporaryFolder(), durability: "os", limits: DEFAULT_LIMITS });
   const node = await tcp.listen("n1", { versions: new MemberVersions(storage, storage.format) });
