@@ -61,7 +61,7 @@ export async function untilNone(
   }
 }
 
-/** The folder of the compiled files that run as processes of a test cluster, and the version of this package. */
+/** The folder of the compiled files that run as processes of a test cluster. */
 export const processFiles = { folder: "" };
 
 /** The entry of the package calls this, because ES modules and CommonJS know their folder by different names. */

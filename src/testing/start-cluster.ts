@@ -5,8 +5,11 @@
  * can stop nodes, cut their connections and slow them down. `stop` removes everything; if a test forgets it or is
  * killed, this happens by itself.
  */
+import { dirname } from "node:path";
+import { fileURLToPath } from "node:url";
 import { locateProcessFiles } from "./processes.js";
 
 export * from "./start.js";
 
-locateProcessFiles(import.meta.dirname);
+// Jest 29 gives an ES module no `import.meta.dirname`.
+locateProcessFiles(dirname(fileURLToPath(import.meta.url)));

@@ -9,6 +9,7 @@ import { existsSync, globSync, readFileSync } from "node:fs";
 import type { IncomingHttpHeaders } from "node:http";
 import { createRequire } from "node:module";
 import { delimiter, dirname, extname, join, sep } from "node:path";
+import { fileURLToPath } from "node:url";
 
 /** The files of util/ that the pages import too. Each has its path below src/, so that those imports find it. */
 export const SHARED_WITH_PAGES: readonly string[] = ["words", "field-words", "trace", "event-parser"].map(
@@ -132,7 +133,7 @@ function readFiles(): WebFiles {
     }
   };
   attempt(() => {
-    const src = join(import.meta.dirname, "../../");
+    const src = fileURLToPath(new URL("../../", import.meta.url));
     const own = globSync("web/**", { cwd: src }).filter((name) => extname(name) in TYPES);
     for (const name of [...own, ...SHARED_WITH_PAGES]) add(name, join(src, name));
   });
