@@ -8,7 +8,6 @@ import { type Connection, type Document, Hocuspocus, IncomingMessage, MessageTyp
 import { Awareness, applyAwarenessUpdate, encodeAwarenessUpdate } from "y-protocols/awareness";
 import * as Y from "yjs";
 import { MurmurClient, type MurmurError, TimeoutError } from "../../../src/client/client.js";
-import { channelOf } from "../../../src/client/documents/channels.js";
 import { Murmur } from "../../../src/client/documents/hocuspocus.js";
 import { MurmurPubSub, MurmurShareDB } from "../../../src/client/documents/sharedb.js";
 import { YjsStore } from "../../../src/client/documents/yjs.js";
@@ -217,7 +216,7 @@ describe("Hocuspocus", () => {
     await eventually(() => near.errors.length === 1);
   });
 
-  test("broadcasts share messages, and a server of the previous release is told that it may share them too", async (context) => {
+  test("broadcasts share messages", async (context) => {
     const words = Array.from({ length: 20 }, (_, index) => String(index));
     const own = newClient();
     const near = await opened(context, "batches", own);
@@ -231,14 +230,6 @@ describe("Hocuspocus", () => {
       return publish.mock.callCount() === 1;
     });
     assert.deepEqual(far.heard, words);
-
-    // A message has eight bytes of its sender, and then its kind. 0 is a hello, and 3 the reply of one that reads batches.
-    const channel = channelOf("recent", "presence", "batches");
-    const sender = Buffer.from("previous");
-    let replies = 0;
-    await client.subscribe(channel, (message) => message[8] === 3 && sender.equals(message.subarray(9)) && replies++);
-    await client.publish(channel, Buffer.concat([sender, Uint8Array.of(0, 1)]));
-    await eventually(() => replies === 2);
   });
 
   test("a closed client is an error for a direct connection, and no unhandled rejection for others", async (context) => {

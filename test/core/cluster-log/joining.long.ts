@@ -83,7 +83,7 @@ test("one node grows to three whose files lack each other, and old files undo no
   await found([1], "defaults: { replication: 1 }\n");
   await run(1, "put users ada 1");
   await stop(1);
-  assert.equal(headerOf(dirOf(1)).format, 8, "a node without peers raises the format at once");
+  assert.equal(headerOf(dirOf(1)).format, 9, "a node without peers raises the format at once");
   for (const [at, file] of files.entries()) await start(at + 1, file, "defaults: { replication: 1 }\n");
   await succeeds(async () => assert.match(running.get(2)?.waitsFor() ?? "", /murmur layout add n2/));
   await change(1, "add n2", "add n3", "set --replication 3");
