@@ -23,12 +23,12 @@ import { filesOfShard, recordedTimes, recordTimes, shardNamed } from "./times.js
 import { GC_FLAGS, NO_GC_THREADS } from "./v8-flags.js";
 
 /**
- * Time limits for all short tests, one file of long tests, and all files given: several times what they take on two
- * slow cores.
+ * Time limits for all short tests, one file of long tests, and all files given. They end tests that hang, and leave
+ * room for two slow cores.
  */
 const SHORT_MINUTES_MAX = 15;
 const LONG_FILE_MINUTES_MAX = 8;
-const LONG_MINUTES_MAX = 70;
+const LONG_MINUTES_MAX = 80;
 const MS_PER_MINUTE = 60_000;
 /** A failed test with its error, in the Test Anything Protocol. */
 const FAILURE = /^ *not ok .*?^ *\.\.\.$/gms;

@@ -15,7 +15,7 @@ import { COMMAND_MS_MAX, PATIENCE_MS } from "../patience.js";
 import { createCluster } from "../unstarted-cluster.js";
 import { fileOf, moduleOf, packageOf, RELEASES, type Release, reasonToSkip } from "./upgrade/releases.js";
 
-const ARCHIVING = [
+export const ARCHIVING = [
   { version: "0.6.0", commit: "ba4bcde2", hasOwnBackups: false },
   { version: "0.7.0", commit: "ec7d7813", hasOwnBackups: true },
   { version: "0.8.0", commit: "71799e79", hasOwnBackups: true },
@@ -25,16 +25,18 @@ const ARCHIVING = [
   { version: "0.12.0", commit: "f10ffc67", hasOwnBackups: true },
 ];
 
-// The tests mostly wait for cuts, so they run side by side.
-describe("archived times are exported, rewound and restored", { concurrency: true }, () => {
-  for (const { version, commit, hasOwnBackups } of ARCHIVING) {
-    const release = RELEASES.find((each) => each.commit === commit) as Release;
-    const skip = reasonToSkip(release) ?? false;
-    // Compiling a release blocks this process, so it must be over before any node starts.
-    if (!skip) packageOf(release);
-    test(`those of ${version}`, { skip }, (context) => upgradeAndGoBack(context, release, hasOwnBackups));
-  }
-});
+/** The tests mostly wait for cuts, so they run side by side. More than four clusters would overload two cores. */
+export function testArchivesOf(releases: typeof ARCHIVING): void {
+  describe("archived times are exported, rewound and restored", { concurrency: true }, () => {
+    for (const { version, commit, hasOwnBackups } of releases) {
+      const release = RELEASES.find((each) => each.commit === commit) as Release;
+      const skip = reasonToSkip(release) ?? false;
+      // Compiling a release blocks this process, so it must be over before any node starts.
+      if (!skip) packageOf(release);
+      test(`those of ${version}`, { skip }, (context) => upgradeAndGoBack(context, release, hasOwnBackups));
+    }
+  });
+}
 
 async function upgradeAndGoBack(context: TestContext, release: Release, hasOwnBackups: boolean): Promise<void> {
   const { cluster, nodes } = await createCluster({
