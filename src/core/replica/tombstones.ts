@@ -18,9 +18,9 @@
  * New writes are not lost: D counts as dead only when its stamp is below the time of every trusted clock. Every write
  * after T1 has a later stamp, and wins over a D that arrives late.
  *
- * A restored disk brings nothing back either. Before a replica collects, it raises the bound of its stamps, which its
- * peers remember. So the restored store finds out that it is old, and its records are doubtful
- * (core/repair/restored-records.ts).
+ * A restored disk brings nothing back either. A replica raises the bound of its stamps when it votes, so its peers have
+ * remembered that bound long before step 3, which this replica may not live to see. So the restored store finds out that
+ * it is old, and its records are doubtful (core/repair/restored-records.ts).
  *
  * The mark of cleared ranges counts as a tombstone once the replica has purged the cells that it covers (marks.ts).
  *
@@ -81,6 +81,7 @@ export class Tombstones {
   /** Votes, in steps 1 and 2 of a collection: says for which records this replica has exactly this state. */
   vote(records: readonly Collectable[]): TombstoneReply {
     const agreed = records.map((each) => this.matchingRecord(each) !== undefined);
+    if (agreed.includes(true)) this.deps.hybridClock.advance();
     return { kind: "tombstone-reply", actor: this.deps.hybridClock.actor, agreed };
   }
 

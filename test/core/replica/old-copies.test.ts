@@ -51,6 +51,36 @@ test("a restored disk does not bring back what all replicas have collected since
   assert.equal(readOf(cluster, "n3", "kept"), "kept");
 });
 
+test("a snapshot is recognized although its node has stamped none of the writes that followed it", () => {
+  const cluster = clusterOf({ seed: "only a replica", partitions: 1 });
+  cluster.run(1000);
+  cluster.disk("n3").copy();
+  cluster.run(1000);
+  assert.ok(write(cluster, "n1", "k", putOf("later"), "ALL").ok);
+  cluster.run(1000);
+  const { incarnation } = cluster.member("n3").describe();
+  cluster.crash("n3");
+  cluster.disk("n3").restore("snapshot");
+  cluster.start("n3");
+  cluster.run(1000);
+  assert.notEqual(cluster.member("n3").describe().incarnation, incarnation, "it still counts as a current replica");
+});
+
+test("a snapshot does not bring back a deleted value if its node is lost just as the others collect it", () => {
+  const cluster = clusterOf({ seed: "lost at the end", partitions: 1 });
+  assert.ok(write(cluster, "n1", "gone", putOf("zombie"), "ALL").ok);
+  cluster.disk("n3").copy();
+  assert.ok(write(cluster, "n1", "gone", DELETE, "ALL").ok);
+  const isCollectedAt = (node: string) => cluster.disk(node).keys(ALL_RECORDS.from, ALL_RECORDS.to, 1).length === 0;
+  cluster.runUntil(() => ["n1", "n2"].every(isCollectedAt));
+  cluster.crash("n3");
+  cluster.disk("n3").restore("snapshot");
+  cluster.start("n3");
+  cluster.run(5000);
+  untilAllReady(cluster);
+  assert.equal(readOf(cluster, "n1", "gone"), undefined);
+});
+
 test("a restored disk does not bring back what was agreed on, and deleted since", () => {
   const limits = { tombstoneCollectionIntervalMs: 1000, pingIntervalMs: 1000, peerSilenceMsMax: 3000 };
   const cluster = clusterOf({ seed: "agreed", partitions: 1, bucket: { isAgreed: true }, limits });

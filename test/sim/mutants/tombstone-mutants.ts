@@ -21,6 +21,18 @@ const forgets = ({ shape }: Script) => collectsWithinSeconds(shape);
 
 export const HINT_MUTANTS: readonly Mutant[] = [
   {
+    name: "vote-keeps-its-bound",
+    defect: "a snapshot of a replica that is lost just before it collects brings the deleted value back",
+    killedBy: ["core/replica/old-copies.test", "just as the others collect it"],
+    edits: [{ file: "core/replica/tombstones.js", find: "agreed.includes(true)", replace: "false" }],
+  },
+  {
+    name: "bound-follows-only-own-stamps",
+    defect: "a snapshot of a node that has stamped no write since counts as a current replica",
+    killedBy: ["core/replica/old-copies.test", "has stamped none of the writes"],
+    edits: [{ file: "core/replica/hybrid-clock.js", find: "this.catchUp();", replace: ";" }],
+  },
+  {
     name: "hints-count-toward-quorum",
     defect: "a hint counts like an owner's acknowledgement, at every level",
     killedBy: ["core/coordinator/quorum-tally.test", "a hint never counts toward"],
