@@ -33,7 +33,9 @@ export class EntryAges {
 
   /** The creation time of a state that is written now, or read now from a ready replica. */
   nowUs(): number {
-    return Math.floor((this.host.nowMs() + this.host.correctionMs()) * 1000);
+    const correctedUs = Math.floor((this.host.nowMs() + this.host.correctionMs()) * 1000);
+    // The correction follows the clocks that peers claim, and messages have no room for a time beyond these.
+    return Math.min(Math.max(correctedUs, 0), Number.MAX_SAFE_INTEGER);
   }
 
   /** A time that every trusted clock has passed, in milliseconds since 1970. */

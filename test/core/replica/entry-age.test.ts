@@ -13,7 +13,7 @@ import { CALM } from "../../../src/sim/transport.js";
 import { utf8 } from "../../../src/util/bytes.js";
 
 const LIMITS = { writeAgeMsMax: 1000, clockSkewMsMax: 100 } as const;
-const NOW_MS = 1_000_000;
+const NOW_MS = 1_800_000_000_000;
 
 function entryAgesAt(correctionMs: number): EntryAges {
   const limits = { ...DEFAULT_LIMITS, ...LIMITS };
@@ -91,5 +91,12 @@ test("a replica whose clock is off by hours still accepts new entries", () => {
     cluster.start("n3", offsetMs);
     cluster.startAll();
     assert.ok(put(cluster, "n1", "ALL").ok);
+  }
+});
+
+test("whatever clocks its peers claim, a node's time fits into a message", () => {
+  for (const correctionMs of [Number.NEGATIVE_INFINITY, -1e15, 1e15, Number.POSITIVE_INFINITY]) {
+    const nowUs = entryAgesAt(correctionMs).nowUs();
+    assert.ok(Number.isSafeInteger(nowUs) && nowUs >= 0, `${nowUs} after a correction of ${correctionMs} ms`);
   }
 });
