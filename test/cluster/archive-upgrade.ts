@@ -5,7 +5,7 @@ import { existsSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
 import { promisify } from "node:util";
-import type { MurmurClient } from "../../src/client/client.js";
+import { MurmurClient } from "../../src/client/client.js";
 import type * as clusterFile from "../../src/cluster-file/cluster-file.js";
 import { nextCutMs } from "../../src/core/config/archive.js";
 import type { TestNode } from "../../src/testing/test-node.js";
@@ -48,10 +48,14 @@ async function upgradeAndGoBack(context: TestContext, release: Release, hasOwnBa
     deadlineMs: COMMAND_MS_MAX,
   });
   context.after(() => cluster.stop());
-  // The new client refuses nodes before the last release.
+  // A client and a node work together only if they are at most one release apart.
   const { MurmurClient: OldClient } = await moduleOf<{ MurmurClient: typeof MurmurClient }>(release, "client.js");
-  const db = new OldClient({ nodes: cluster.urls, timeoutMs: PATIENCE_MS });
-  context.after(() => db.close());
+  const clientOf = (Client: typeof MurmurClient) => {
+    const client = new Client({ nodes: cluster.urls, timeoutMs: PATIENCE_MS });
+    context.after(() => client.close());
+    return client;
+  };
+  let db = clientOf(OldClient);
   const backups = join(dirname(cluster.file), "backups");
   const fromBackup = ["--from-backup", backups];
   const keys = Array.from({ length: 30 }, (_, index) => `k${index}`);
@@ -113,6 +117,7 @@ async function upgradeAndGoBack(context: TestContext, release: Release, hasOwnBa
   // Only the last release runs beside this one.
   const isRolling = release === RELEASES.at(-1);
   await upgrade(isRolling ? nodes.slice(0, 2) : nodes);
+  if (!isRolling) db = clientOf(MurmurClient);
   await writeAll("mixed");
   const mixedTime = await nextTime(backups);
   await run("bucket", "rewind", "orders", ...fromBackup, "--as-of", oldTime, "--yes");
