@@ -111,10 +111,7 @@ function changedIn({ pages }: Round): Map<JournalItem, Changed> {
       byStorageKey.set(name, record);
       byItem.set(item, record);
       if (present !== undefined) record.responses.set(node, present);
-      if (cleared === undefined) continue;
-      const clears = clearsByStorageKey.get(record) ?? [];
-      clearsByStorageKey.set(record, clears);
-      clears.push({ item, cleared });
+      if (cleared !== undefined) clearsByStorageKey.getOrInsert(record, []).push({ item, cleared });
     }
   }
   for (const [record, clears] of clearsByStorageKey) joinClears(record, clears, byItem);

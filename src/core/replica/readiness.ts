@@ -214,8 +214,7 @@ export class Readiness {
   markSynced(placement: number, partition: number, peer: NodeId, isPeerReady: boolean, isPeerEmpty = false): void {
     if (this.isBlocked || hasBit(this.granted[placement] as Uint8Array, partition)) return;
     const ofPlacement = this.progress[placement] as Map<number, OwnProgress>;
-    const progress = ofPlacement.get(partition) ?? { synced: new Set(), ready: new Set(), empty: new Set() };
-    ofPlacement.set(partition, progress);
+    const progress = ofPlacement.getOrInsert(partition, { synced: new Set(), ready: new Set(), empty: new Set() });
     progress.synced.add(peer);
     if (isPeerReady) progress.ready.add(peer);
     if (isPeerEmpty && !isPeerReady) progress.empty.add(peer);

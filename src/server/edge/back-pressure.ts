@@ -60,8 +60,7 @@ export class BackPressure {
     const left = bytesLeft(response);
     if (left < LEAST_BYTES) return;
     const nowMs = performance.now();
-    const progress = this.responses.get(response) ?? { sentBytes: -1, sinceMs: nowMs, leftBytes: 0 };
-    this.responses.set(response, progress);
+    const progress = this.responses.getOrInsert(response, { sentBytes: -1, sinceMs: nowMs, leftBytes: 0 });
     this.bytes += left - progress.leftBytes;
     if (!this.hasStalled(response)) this.flowing += left - progress.leftBytes;
     progress.leftBytes = left;

@@ -235,8 +235,7 @@ export class FeedMirror {
           this.clears.set(bytesToMapKey(cell.key), this.clears.get(bytesToMapKey(cell.key))?.merge(cleared) ?? cleared);
           continue;
         }
-        const stored: Stored = cells.get(nameOf(cell)) ?? { ...cell, states: [], onDisks: new Map() };
-        cells.set(nameOf(cell), stored);
+        const stored = cells.getOrInsert(nameOf(cell), { ...cell, states: [], onDisks: new Map() });
         stored.onDisks.set(node, state);
         if (counts && member.ring.phase === "stable" && ownsAt(member.ring, storageKey)) stored.states.push(state);
       }

@@ -78,8 +78,7 @@ class Capacity {
   }
 
   private add({ name }: Table, index: TableIndex | undefined, added: number): void {
-    const units: Units = this.byTable.get(name) ?? { ofTable: 0, ofGlobal: new Map(), ofLocal: new Map() };
-    this.byTable.set(name, units);
+    const units = this.byTable.getOrInsert(name, { ofTable: 0, ofGlobal: new Map(), ofLocal: new Map() });
     const ofIndexes = index?.isGlobal ? units.ofGlobal : units.ofLocal;
     if (index === undefined) units.ofTable += this.inTransaction ? TRANSACTION_FACTOR * added : added;
     else ofIndexes.set(index.name, (ofIndexes.get(index.name) ?? 0) + added);
