@@ -63,6 +63,8 @@ export class Incarnation {
   readonly bootstrap: Bootstrap;
   /** No peer has remembered an earlier store of this node so far, and this store has lost nothing. */
   private mayBeFirstStore: boolean;
+  /** This process has begun in the incarnation of an earlier one. */
+  private readonly isResumed: boolean;
 
   constructor(
     private readonly deps: IncarnationDeps,
@@ -75,6 +77,8 @@ export class Incarnation {
       onRenewed: (keepsReadiness) => this.onRenewed(keepsReadiness),
       recordsOfIncarnation: () => [readiness.record(), ...emptyDisk.record(), ...this.acceptorStatus.record()],
     });
+    // A new incarnation has no durable bound yet.
+    this.isResumed = hybridClock.boundUs > 0;
     const actor = () => hybridClock.actor;
     const nowUs = Math.floor(world.clock.wallMs() * 1000);
     const emptyDisk: EmptyDisk = new EmptyDisk(world.storage, {
@@ -107,6 +111,14 @@ export class Incarnation {
   /** Whether this is the first store of its node, as far as the peers that are up remember. */
   get isFirstStore(): boolean {
     return this.mayBeFirstStore && this.host.haveAllResponded();
+  }
+
+  /**
+   * Whether the disk may have been rolled back, because no peer has confirmed it since the start. A new incarnation
+   * needs no confirmation, since it counts only where it has caught up.
+   */
+  get mayBeOldCopy(): boolean {
+    return this.isResumed && !this.host.isConfirmed();
   }
 
   /** The node was started with `--new-cluster`. A cluster whose layout has changed is not new, whatever the flag says. */

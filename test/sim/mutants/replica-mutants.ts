@@ -196,6 +196,18 @@ export const VOTE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: "unconfirmed-store-responds",
+    defect: "a store that may have been rolled back counts for the requests of its peers",
+    killedBy: ["core/replica/unconfirmed-store.test", "asked through n2"],
+    edits: [{ file: "core/node/wiring.js", find: "!incarnation.mayBeOldCopy", replace: "true" }],
+  },
+  {
+    name: "unconfirmed-store-coordinates",
+    defect: "a store that may have been rolled back counts beside a peer for its own node's requests",
+    killedBy: ["core/replica/unconfirmed-store.test", "asked through n3"],
+    edits: [{ file: "core/node/replica-view.js", find: "incarnation.mayBeOldCopy ?", replace: "false ?" }],
+  },
+  {
     name: "votes-one-short",
     defect: "a wiped owner is ready again after syncs with one ready replica fewer than cover all acknowledged writes",
     needs: withFault("wipe", "old copy"),
