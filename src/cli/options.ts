@@ -61,7 +61,7 @@ export const ARCHIVE = () =>
 export const ALLOW_INCONSISTENT = () =>
   new Option(
     "--allow-inconsistent",
-    "use backups even if they may have half a transaction, or cover fewer than half of the replicas",
+    "use backups even if they may have half a transaction or deleted values, or cover fewer than half of the replicas",
   );
 
 export const TOKEN_FILE = () =>

@@ -380,9 +380,17 @@ test("a part is stale if it is older than the others by the time for which tombs
   assert.equal(await backups.values("users"), "a=1", "a copy is no newer for a later backup");
 });
 
-test("what only stale stores have is exported with a warning if too few owners can decide", async () => {
+test("what only stale stores have needs --allow-inconsistent if too few owners can decide", async () => {
   const check = async (backups: Backups, nodes: string) => {
-    const { stdout, stderr } = await backups.run("users");
+    const refused = await backups.run("users");
+    assert.equal(refused.code, 1);
+    assert.doesNotMatch(String(refused.stdout), /"b"/);
+    assert.match(refused.stderr, /may have been deleted .* such as b: .*\n.*--at; --allow-inconsistent accepts/);
+    await backups.failure("users", "--output", backups.output);
+    assert.ok(!existsSync(backups.output));
+    await backups.failure("users", "--force");
+
+    const { stdout, stderr } = await backups.run("users", "--allow-inconsistent");
     assert.equal(inShort(String(stdout)), "a=1 b=1");
     assert.match(stderr, new RegExp(`has 1 record that may have been deleted .* such as b: .*\\(${nodes}\\)`));
   };

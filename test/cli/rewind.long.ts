@@ -8,7 +8,8 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { instantText, restorablePeriods } from "../../src/cli/stores/as-of.js";
 import { VALUE_JSON } from "../../src/core/crdt/redis/redis-value.js";
-import { ownKey } from "../../src/core/replica/storage-keys.js";
+import { READINESS_KEY } from "../../src/core/replica/empty-disk.js";
+import { ALL_RECORDS, ownKey } from "../../src/core/replica/storage-keys.js";
 import { loadSqlite } from "../../src/machine/storage/sqlite-library.js";
 import { eventually } from "../eventually.js";
 import { startCluster } from "../patient-cluster.js";
@@ -230,6 +231,31 @@ test("of a backup from before the cluster log, the command says that it has no i
     file.close();
   }
   assert.match((await murmur(rewind)).stderr, /too old to have a cluster id/);
+});
+
+test("records that only a stale backup has are refused before any change, unless they are allowed", async () => {
+  await write("doubted", 0, 3, [text("old")]);
+  const [folder, at] = await backUp("stale");
+  await write("doubted", 0, 3, [text("new")]);
+  // Neither node was ready, only n2 has the records, and their tombstones could have been collected at once.
+  for (const node of ["n1", "n2"]) {
+    const file = new (loadSqlite())(join(folder, at, `${node}.db`));
+    file.prepare("DELETE FROM rows WHERE key = ?").run(READINESS_KEY);
+    if (node === "n1")
+      file
+        .prepare("DELETE FROM rows WHERE instr(key, ?) > 0 AND key >= ? AND key < ?")
+        .run(Buffer.from("doubted"), ALL_RECORDS.from, ALL_RECORDS.to);
+    file.close();
+  }
+  const manifest = join(folder, at, "backup.json");
+  writeFileSync(manifest, readFileSync(manifest, "utf8").replace(/"carrierAgeMaxMs": ?\d+/, '"carrierAgeMaxMs":0'));
+
+  const rewind = `bucket rewind doubted --from-backup ${folder} --yes --no-undo`;
+  const countOf = async (value: string) => (await exported("doubted")).filter((line) => line.includes(value)).length;
+  await refused(rewind, /may have been deleted .*\(n2\).*\nnothing was changed: .*--allow-inconsistent/);
+  assert.equal(await countOf("new"), 3);
+  assert.match((await murmur(`${rewind} --allow-inconsistent`)).stderr, /warning: doubted has 3 records that may/);
+  assert.equal(await countOf("old"), 3);
 });
 
 test("a wrong name, type, prefix or backup is refused", async () => {

@@ -39,7 +39,7 @@ import { counted, say, shown } from "../output/terminal.js";
 import { type AsOfOptions, instantText } from "../stores/as-of.js";
 import { withRemedy } from "../stores/backup.js";
 import { partitionsText, timeOf } from "../stores/backup-fit.js";
-import type { InconsistentOptions } from "../stores/inconsistent.js";
+import { type InconsistentOptions, refuseInconsistent } from "../stores/inconsistent.js";
 import { openPointInTime, type PointInTime } from "../stores/point-in-time.js";
 import { backupsUpTo, checkConsistency, checkCoverage, openParts, timesOf } from "./backup-choice.js";
 import type { Write } from "./exported.js";
@@ -198,13 +198,7 @@ export class BackupSource implements ExportSource {
         `warning: the backup ${part.time} of ${part.node} is damaged in ${partitionsText([...partitions])}; writes that only it had may be missing`,
       );
     }
-    const { count, keys, nodes } = this.unconfirmed;
-    if (count > 0) {
-      say(
-        `warning: the export has ${counted(count, "record")} that may have been deleted before the backup, such as ${[...keys].map(shown).join(", ")}: ` +
-          `only stale stores have them (${[...nodes].sort().join(", ")}), and too few ready replicas were backed up to decide`,
-      );
-    }
+    if (this.unconfirmed.count > 0) this.refuseUnconfirmed();
     if (this.expired > 0) say(`left out: ${counted(this.expired, "record")} that expired after the backup`);
     else if (records === 0) {
       const { key } = this.options;
@@ -330,8 +324,22 @@ export class BackupSource implements ExportSource {
       this.unconfirmed.count += contents.length;
       if (keys.size < KEYS_NAMED_MAX) keys.add(first.key || `base64url:${first.key64}`);
       for (const { part } of unconfirmed) nodes.add(part.node);
+      // No such record may reach an output or a rewind. Those that are allowed get one warning at the end.
+      if (!this.options.allowInconsistent) this.refuseUnconfirmed();
     }
     return writes;
+  }
+
+  private refuseUnconfirmed(): void {
+    const { count, keys, nodes } = this.unconfirmed;
+    const records = `${this.options.allowInconsistent ? "" : "at least "}${counted(count, "record")}`;
+    const reason =
+      `${this.name} has ${records} that may have been deleted before the backup, such as ${[...keys].map(shown).join(", ")}: ` +
+      `only stale stores have them (${[...nodes].sort().join(", ")}), and too few ready replicas were backed up to decide`;
+    const remedy = this.point
+      ? "choose a time at which more nodes were ready with --as-of"
+      : "copy recent backups of all hosts into the folder, or choose another time with --at";
+    refuseInconsistent([reason], () => remedy, this.options);
   }
 
   private storageKeyOfPosition(after: string): Uint8Array {

@@ -51,6 +51,12 @@ export const BACKUP_EXPORT_MUTANTS: readonly DirectedMutant[] = [
     killedBy: [TESTS, "too few owners"],
   },
   {
+    name: "export-writes-doubtful-records",
+    defect: "a record that may have been deleted is exported before the backups are refused",
+    edits: [{ file: "cli/export/from-backup.js", find: "!this.options.allowInconsistent", replace: "false" }],
+    killedBy: [TESTS, "too few owners"],
+  },
+  {
     name: "export-ignores-damage",
     defect: "a record that no replica can supply is left out without a failure",
     edits: [{ file: ROWS, find: "sound.size > 0", replace: "true" }],
