@@ -154,7 +154,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: murmur }
             exp_annotations:
-              summary: Writes may be lost in 7 partitions, because too many disks were replaced at once
+              summary: Writes may be lost in 7 partitions, because too many disks were replaced or corrupt at once
               description: 'Write again what a backup still has, then run `murmur accept-data-loss`: docs/disks.md.'
       - alertname: MurmurDiskFull
         eval_time: 7m

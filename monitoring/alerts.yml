@@ -138,7 +138,7 @@ groups:
         expr: max by (job) (murmur_partitions_lost{owners="majority"}) > 0
         labels: { severity: critical }
         annotations:
-          summary: 'Writes may be lost in {{ $value }} partitions, because too many disks were replaced at once'
+          summary: 'Writes may be lost in {{ $value }} partitions, because too many disks were replaced or corrupt at once'
           description: 'Write again what a backup still has, then run `murmur accept-data-loss`: docs/disks.md.'
 
       - alert: MurmurClockOff

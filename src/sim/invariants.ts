@@ -121,8 +121,8 @@ export function isRemoval(message: string): boolean {
   return message.includes(" was removed from the cluster as dead");
 }
 
-/** Why the cluster has not converged yet; undefined if it has. */
-export function whyDiverged(cluster: SimCluster): string | undefined {
+/** Why the cluster has not converged yet; undefined if it has. `damaged` are the nodes that had a damaged record. */
+export function whyDiverged(cluster: SimCluster, damaged: readonly NodeId[] = []): string | undefined {
   const records = new Map<NodeId, StoreEntry[]>();
   const { members, topology } = cluster;
   for (const node of members) {
@@ -136,7 +136,8 @@ export function whyDiverged(cluster: SimCluster): string | undefined {
     const { rebuilding, refusing, rows: counted } = cluster.member(node).describe();
     if (refusing !== undefined) return `${node} refuses: ${refusing}`;
     if (rebuilding > 0) return `${node} still rebuilds ${rebuilding} partitions`;
-    if (isFalseLoss(cluster, node)) return `${node} reports lost data, although at most one disk was empty at a time`;
+    if (isFalseLoss(cluster, node, damaged))
+      return `${node} reports lost data, although at most one disk was empty at a time`;
     const stored = storedAt(cluster, node);
     if (stored === undefined) return `${node} still has a row that cannot be read`;
     if (stored.length !== counted) return `${node} holds ${stored.length} rows and counts ${counted}`;
@@ -157,11 +158,13 @@ function leftBehind(cluster: SimCluster): string | undefined {
 
 /**
  * Whether a node reports lost data. A disk is wiped only while all other nodes are ready (faults.ts), so with a
- * second replica no data is lost.
+ * second replica no data is lost with it. But docs/disks.md says that a node reports a loss "if it has to replace a
+ * corrupt record while too few other replicas are ready".
  */
-function isFalseLoss(cluster: SimCluster, node: NodeId): boolean {
+function isFalseLoss(cluster: SimCluster, node: NodeId, damaged: readonly NodeId[]): boolean {
   const replicas = cluster.layout.owners[0]?.[0]?.length ?? 0;
-  return replicas > 1 && cluster.member(node).lostData().partitions > 0;
+  const { nodes, empty } = cluster.member(node).lostData();
+  return replicas > 1 && (empty > 0 || nodes.some((named) => !damaged.includes(named)));
 }
 
 /** Which node still stores a dead record; undefined if none does. Agreed ones take longer (agreed/leftovers.ts). */

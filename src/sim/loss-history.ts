@@ -125,6 +125,11 @@ export class LossHistory implements Losses {
     );
   }
 
+  /** The nodes that have lost a single record at any time. */
+  get damagedNodes(): readonly NodeId[] {
+    return this.losses.filter(({ kind }) => kind === "damaged" || kind === "unnoticed").map(({ node }) => node);
+  }
+
   /** The losses that had not ended before this true time. */
   since(sinceMs: number): readonly Pick<Loss, "node" | "kind" | "keys">[] {
     return this.losses.filter(({ untilMs }) => untilMs >= sinceMs);

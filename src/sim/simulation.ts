@@ -445,7 +445,8 @@ class Simulation {
   /** Why the cluster has not converged; undefined if it has. */
   private whyNotConverged(): string | undefined {
     const [outstanding] = this.workload.outstanding;
-    const wrong = outstanding === undefined ? whyDiverged(this.cluster) : `${outstanding}: not answered`;
+    const { damagedNodes } = this.faults.losses;
+    const wrong = outstanding === undefined ? whyDiverged(this.cluster, damagedNodes) : `${outstanding}: not answered`;
     const { shape } = this.script;
     // Damage is repaired when it is found, by the scrubber or, if there is none, by reading every key here.
     const isFound = scrubsSoon(shape) && !hasLoneDamage(this.cluster);

@@ -36,7 +36,7 @@ function addStoppingCommands(program: Command, onExit: OnExit): void {
   const acceptDataLoss = declare(
     program,
     "accept-data-loss",
-    'accept the data loss of replaced disks, so that missing keys are "not found" again',
+    'accept the data loss of replaced disks or records, so that missing keys are "not found" again',
     ["murmur accept-data-loss"],
   );
   withClusterOptions(acceptDataLoss).action(async (options) =>

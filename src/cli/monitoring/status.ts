@@ -200,8 +200,8 @@ function lossOf({ dataLoss }: ClusterStatus): string[] {
     empty === 0 ? "" : `; of ${grouped(empty)} of them no replica kept anything, and reads of missing keys fail`;
   const cause =
     nodes.length === 1
-      ? `the disk of ${nodes[0]} was replaced, and too few others hold what was on it`
-      : `the disks of ${nodes.join(", ")} were replaced at the same time`;
+      ? `the disk of ${nodes[0]} was replaced or had a corrupt record, and too few others hold what was on it`
+      : `the disks of ${nodes.join(", ")} were replaced at the same time, or had corrupt records`;
   return [
     `writes may be lost in ${counted(partitions, "partition")}: ${cause}${all}`,
     "  bring the old disks back if they exist; otherwise write again what a backup still has; then: murmur accept-data-loss",

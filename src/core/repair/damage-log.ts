@@ -27,18 +27,19 @@ export class DamageLog {
   constructor(private readonly deps: DamageLogDeps) {}
 
   add(storageKey: Uint8Array): void {
-    const { log, ring, storage } = this.deps;
     const bucket = publicNameOf(bucketIn(storageKey));
     this.found.set(bytesToMapKey(storageKey), bucket);
     if (this.cancelSum !== undefined) return;
-    const place = {
-      bucket,
-      key: asBuffer(keyIn(storageKey)).toString(),
-      partition: partitionIn(storageKey, ring.partitions),
-    };
     const sentence = `a stored record of bucket ${bucket} is damaged; the copies of the other replicas replace it`;
-    log.warn(sentence, { ...place, file: storage.file });
+    this.deps.log.warn(sentence, this.placeOf(storageKey));
     this.sumUpLater();
+  }
+
+  /** Each such record gets its own line, because nothing else tells the operator which keys to write again. */
+  onGivenUp(storageKey: Uint8Array): void {
+    const sentence =
+      "a damaged record is replaced while too few other replicas are ready, so its last writes may be lost";
+    this.deps.log.warn(sentence, this.placeOf(storageKey));
   }
 
   onReplaced(): void {
@@ -47,6 +48,16 @@ export class DamageLog {
 
   stop(): void {
     this.cancelSum?.();
+  }
+
+  private placeOf(storageKey: Uint8Array) {
+    const { ring, storage } = this.deps;
+    return {
+      bucket: publicNameOf(bucketIn(storageKey)),
+      key: asBuffer(keyIn(storageKey)).toString(),
+      partition: partitionIn(storageKey, ring.partitions),
+      file: storage.file,
+    };
   }
 
   private sumUpLater(): void {

@@ -12,6 +12,7 @@ import type { Actor } from "../crdt/stamp.js";
 import type { Cancel, NodeId } from "../ports.js";
 import { ResponseAges } from "../replica/entry-age.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
+import type { LostData } from "../replica/lost-data.js";
 import type { RecordRepairResult } from "../replica/replica.js";
 import { bucketIn, partitionIn, placementIn } from "../replica/storage-keys.js";
 import type { RecordResponse } from "../rpc/messages.js";
@@ -62,6 +63,7 @@ type RecordRepairDeps = Pick<
   | "storage"
 > & {
   readonly hybridClock: Pick<HybridClock, "actor" | "renewKeepingReadiness">;
+  readonly lostData: Pick<LostData, "addRecord">;
   /** The store is so damaged that records cannot be replaced one by one. */
   readonly onBroken: () => void;
 };
@@ -99,7 +101,8 @@ const REREADS_MAX = 3;
  *
  * If all others have responded but too few are ready, the record may be the last copy of an acknowledged write, and a
  * read error may pass. So it is first read again for some seconds. It cannot wait until the others are ready, because
- * their rebuild waits for this record.
+ * their rebuild waits for this record. Its replacement is then reported as a loss, although the record may have had
+ * nothing that the others lack.
  *
  * A change that this node has stamped in the lost record, but not acknowledged, may still be on its way and come back.
  * A new change by the same actor would seem to include it. So the node first renews its incarnation, and stays ready.
@@ -176,7 +179,7 @@ export class RecordRepair {
 
       const mayBeLastCopy = !readiness.isCovered(placement, partition, { synced: ready, ready });
       if (mayBeLastCopy && damaged.rereads < REREADS_MAX) this.rereadLater(damaged);
-      else this.replace(damaged, responses, responseAges);
+      else this.replace(damaged, responses, responseAges, mayBeLastCopy);
     });
   }
 
@@ -193,7 +196,12 @@ export class RecordRepair {
     this.goOn();
   }
 
-  private replace(damaged: Damaged, responses: ReadonlyMap<NodeId, RecordResponse>, responseAges: ResponseAges): void {
+  private replace(
+    damaged: Damaged,
+    responses: ReadonlyMap<NodeId, RecordResponse>,
+    responseAges: ResponseAges,
+    mayBeLastCopy: boolean,
+  ): void {
     const { replica, latticeOf, hybridClock } = this.deps;
     const { storageKey, actor } = damaged;
     const lattice = latticeOf(bucketIn(storageKey));
@@ -205,6 +213,8 @@ export class RecordRepair {
       if (!responseAges.admits(state, isReady)) return this.done(damaged);
       merged = lattice.merge(merged, state);
     }
+    // The report is committed first, so that no crash leaves the replacement without it.
+    if (mayBeLastCopy && !replica.isForgotten(storageKey)) this.reportLoss(storageKey);
     if (!lattice.blind && actor === hybridClock.actor)
       hybridClock.renewKeepingReadiness("a damaged row was fetched from the other replicas");
     const entry =
@@ -215,6 +225,12 @@ export class RecordRepair {
       this.onReplaced(damaged, outcome);
       this.done(damaged);
     });
+  }
+
+  private reportLoss(storageKey: Uint8Array): void {
+    const { lostData, ring, entryAges } = this.deps;
+    lostData.addRecord(ring.self, storageKey, entryAges.nowUs());
+    this.damageLog.onGivenUp(storageKey);
   }
 
   /** Whether a record still needs its repair. It does not if it was read without damage in the meantime. */

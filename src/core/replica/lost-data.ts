@@ -1,10 +1,13 @@
 /**
- * Lost data: in which partitions writes may be lost, because too many disks were replaced at the same time.
+ * Lost data: in which partitions writes may be lost, because too many disks were replaced or damaged together.
  *
  * A write at QUORUM is on a majority of its key's replicas. If all of these start with empty disks at the same time,
  * the write is gone, and no replica can tell that it ever existed. So a table says which node began on an empty disk,
  * when, and in which partitions too many were empty (empty-disk.ts finds out). All nodes store the table and pass it on
  * with every sync, because the next replaced disk may be the last one that has it.
+ *
+ * A damaged record that is replaced while too few other replicas are ready may have been the last copy of a write. That
+ * is the same loss in one partition, so it goes into the same table (core/repair/record-repair.ts).
  *
  * The table grows until an operator accepts the loss. That is stored as a time, and covers all disks that began before
  * it.
@@ -13,7 +16,7 @@
  * empty, so replacing another disk may be reported as a loss.
  */
 
-import { countBits, equalBytes, hasBit, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
+import { countBits, equalBytes, hasBit, MalformedBytes, NO_BYTES, Reader, setBit, Writer } from "../../util/bytes.js";
 import type { Log, Meter, NodeId, Storage } from "../ports.js";
 import { ownKey, ownRecord, partitionIn, placementIn, readOwnRecord } from "./storage-keys.js";
 
@@ -23,16 +26,16 @@ export type Bitmaps = readonly Uint8Array[];
 /** The partitions that may have lost writes with the disk of one node. */
 export interface Loss {
   readonly node: NodeId;
-  /** When the node's store began on an empty disk, in microseconds since 1970. */
+  /** When the node's store began on an empty disk, or gave up a record, in microseconds since 1970. */
   readonly beganUs: number;
-  /** Partitions where a majority of the replicas was empty. */
+  /** Partitions where a majority of the replicas was empty, or lacked a record. */
   readonly majority: Bitmaps;
   /** Partitions where all replicas were empty: a part of `majority`. */
   readonly all: Bitmaps;
 }
 
 export interface LossSummary {
-  /** The nodes with a replaced disk, sorted. */
+  /** The nodes with a replaced disk or record, sorted. */
   readonly nodes: readonly NodeId[];
   /** The number of partitions in which writes may be lost. */
   readonly partitions: number;
@@ -113,6 +116,17 @@ export class LostData {
     this.save();
   }
 
+  /** `node` gives up a record that may be the last copy of a write. */
+  addRecord(node: NodeId, storageKey: Uint8Array, nowUs: number): void {
+    const placement = placementIn(storageKey);
+    const majority = Array.from({ length: placement + 1 }, () => new Uint8Array(Math.ceil(this.partitions / 8)));
+    setBit(majority[placement] as Uint8Array, partitionIn(storageKey, this.partitions));
+
+    // The records of a node share one entry, because the table travels with every sync.
+    const open = this.losses.values().find((loss) => loss.node === node);
+    this.add({ node, beganUs: open?.beganUs ?? Math.max(nowUs, this.acceptedUs + 1), majority, all: [] });
+  }
+
   /**
    * The operator accepts all losses known so far. Without any, this changes nothing, and a later report still counts.
    */
@@ -164,7 +178,7 @@ export class LostData {
     const { log } = this.deps;
     const { nodes, partitions, empty } = this.summary;
     if (partitions === 0) return;
-    const sentence = `writes may be lost: too many disks were empty at the same time (${nodes.join(", ")}); see murmur status`;
+    const sentence = `writes may be lost: too many disks were empty or damaged at the same time (${nodes.join(", ")}); see murmur status`;
     (log.error ?? log.warn).call(log, sentence, { partitions, withoutAnyData: empty });
   }
 

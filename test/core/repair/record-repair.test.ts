@@ -8,10 +8,11 @@ import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import type { Level } from "../../../src/core/config/limits.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { StorageDamage } from "../../../src/core/ports.js";
-import { ALL_RECORDS, keyIn } from "../../../src/core/replica/storage-keys.js";
+import { LostData } from "../../../src/core/replica/lost-data.js";
+import { ALL_RECORDS, encodeStorageKey, keyIn } from "../../../src/core/replica/storage-keys.js";
 import type { Topology } from "../../../src/core/ring/topology.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
-import { equalBytes, utf8 } from "../../../src/util/bytes.js";
+import { equalBytes, NO_BYTES, utf8 } from "../../../src/util/bytes.js";
 import { topologiesOfChange } from "../../sim/topologies.js";
 
 function counters(seed: string, syncIntervalMs = 3_000_000, recordRepairRetryMs = 100): SimCluster {
@@ -174,6 +175,7 @@ for (const [other, before] of [
     cluster.runUntil(() => cluster.member("n3").describe().rebuilding === 0);
     assert.equal(countAt(cluster, "n3", utf8("ada"), "ALL"), before + 5);
     assert.equal(repairedAt(cluster, "n1"), 0);
+    assert.equal(cluster.member("n1").lostData().partitions, 0);
   });
 }
 
@@ -183,6 +185,47 @@ test("a record that stays unreadable is replaced, so that the rebuilding replica
   assert.equal(repairedAt(cluster, "n1"), 1);
   assert.equal(cluster.member("n3").describe().rebuilding, 0);
   assert.equal(countAt(cluster, "n3", utf8("ada"), "ALL"), 2);
+});
+
+test("the replacement of what may be the last copy is a loss that all nodes report until it is accepted", () => {
+  const { cluster } = withLastCopyUnreadable(2);
+  const reports = () => cluster.ids.map((id) => cluster.member(id).lostData());
+  cluster.runUntil(() => repairedAt(cluster, "n1") === 1);
+  cluster.crash("n1");
+  cluster.start("n1");
+  cluster.run(8000);
+  assert.deepEqual(reports(), Array(3).fill({ nodes: ["n1"], partitions: 1, empty: 0 }));
+  assert.ok(cluster.logLines.some((line) => /n1 a damaged record is replaced .* may be lost/.test(line)));
+
+  for (const id of cluster.ids) cluster.member(id).acceptLoss();
+  cluster.run(8000);
+  assert.deepEqual(reports(), Array(3).fill({ nodes: [], partitions: 0, empty: 0 }));
+});
+
+test("a record that is replaced from enough ready replicas is no loss", () => {
+  const cluster = counters("no loss");
+  add(cluster, "n1", utf8("ada"), 5);
+  cluster.disk("n1").damage(cluster.disk("n1").keys(ALL_RECORDS.from, ALL_RECORDS.to, 1)[0] as Uint8Array);
+  countAt(cluster, "n1", utf8("ada"));
+  cluster.runUntil(() => repairedAt(cluster, "n1") === 1);
+  assert.equal(cluster.member("n1").lostData().partitions, 0);
+});
+
+test("a replaced record is reported after an accepted loss, also if the accepting node's clock was ahead", () => {
+  const cluster = counters("after an acceptance");
+  const world = { clock: cluster.clock, storage: cluster.storage("n1"), meter: cluster.meter("n1") };
+  const lostData = new LostData({ ...world, log: { info() {}, warn() {} } }, 256);
+  const keyAt = (token: bigint) =>
+    encodeStorageKey({ placement: 1, token, bucket: "b", key: utf8("k"), sort: NO_BYTES });
+  lostData.addRecord("n1", keyAt(0n), 1000);
+  lostData.accept(9000);
+
+  lostData.addRecord("n1", keyAt(0n), 2000);
+  const { length } = lostData.encoded;
+  lostData.addRecord("n1", keyAt(2n ** 63n), 3000);
+  assert.deepEqual(lostData.describe(), { nodes: ["n1"], partitions: 2, empty: 0 });
+  assert.deepEqual([lostData.mayLackWrites(1, 0), lostData.mayLackWrites(0, 0)], [true, false]);
+  assert.equal(lostData.encoded.length, length, "the table does not grow with each record");
 });
 
 test("a record that its node no longer owns is read again too, and is handed over after a passing read error", () => {

@@ -44,6 +44,12 @@ export const SYNC_MUTANTS: readonly Mutant[] = [
     edits: [{ file: "core/repair/record-repair.js", find: "damaged.rereads < REREADS_MAX", replace: "false" }],
   },
   {
+    name: "repair-hides-last-copy",
+    defect: "a record that may be the last copy of a write is replaced without a report",
+    killedBy: ["core/repair/record-repair.test", "is a loss that all nodes report"],
+    edits: [{ file: "core/repair/record-repair.js", find: "mayBeLastCopy && !replica", replace: "false && !replica" }],
+  },
+  {
     name: "sync-stamps-anew",
     defect: "a row that a sync moves gets a higher stamp",
     killedBy: ["core/repair/sync.test", "a node that was down gets each row once"],

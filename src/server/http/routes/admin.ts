@@ -264,7 +264,7 @@ export const ROUTES: readonly Route[] = [
     name: "acceptDataLoss",
     destroys: true,
     summary:
-      "Accepts that data are lost because too many disks were replaced at once. Reads of lost keys then return 404.",
+      "Accepts that data are lost because too many disks were replaced or corrupt at once. Reads of lost keys then return 404.",
     response: { schema: reports.ACCEPTED_LOSS, description: "What was accepted." },
     problems: ["bad-request", "forbidden", "unavailable"],
     handle: ({ edge: { node } }) => ({ node: node.self, accepted: node.acceptLoss() }),
