@@ -8,7 +8,6 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { instantText, restorablePeriods } from "../../src/cli/stores/as-of.js";
 import { VALUE_JSON } from "../../src/core/crdt/redis/redis-value.js";
-import { READINESS_KEY } from "../../src/core/replica/empty-disk.js";
 import { ALL_RECORDS, ownKey } from "../../src/core/replica/storage-keys.js";
 import { loadSqlite } from "../../src/machine/storage/sqlite-library.js";
 import { eventually } from "../eventually.js";
@@ -237,18 +236,18 @@ test("records that only a stale backup has are refused before any change, unless
   await write("doubted", 0, 3, [text("old")]);
   const [folder, at] = await backUp("stale");
   await write("doubted", 0, 3, [text("new")]);
-  // Neither node was ready, only n2 has the records, and their tombstones could have been collected at once.
-  for (const node of ["n1", "n2"]) {
-    const file = new (loadSqlite())(join(folder, at, `${node}.db`));
-    file.prepare("DELETE FROM rows WHERE key = ?").run(READINESS_KEY);
-    if (node === "n1")
-      file
-        .prepare("DELETE FROM rows WHERE instr(key, ?) > 0 AND key >= ? AND key < ?")
-        .run(Buffer.from("doubted"), ALL_RECORDS.from, ALL_RECORDS.to);
-    file.close();
-  }
-  const manifest = join(folder, at, "backup.json");
-  writeFileSync(manifest, readFileSync(manifest, "utf8").replace(/"carrierAgeMaxMs": ?\d+/, '"carrierAgeMaxMs":0'));
+
+  // Only the store of n2 has the records, and it was a copy. That of n1 was damaged, so it cannot decide.
+  const file = new (loadSqlite())(join(folder, at, "n1.db"));
+  const deletion = file.prepare("DELETE FROM rows WHERE instr(key, ?) > 0 AND key >= ? AND key < ?");
+  deletion.run(Buffer.from("doubted"), ALL_RECORDS.from, ALL_RECORDS.to);
+  file.close();
+  const manifest = JSON.parse(readFileSync(join(folder, at, "backup.json"), "utf8"));
+  manifest.nodes.n1.damaged = 1;
+  manifest.nodes.n2.incarnation.isCopy = true;
+  // So the records are old enough for their tombstones to be collected.
+  manifest.file.carrierAgeMaxMs = 0;
+  writeFileSync(join(folder, at, "backup.json"), JSON.stringify(manifest));
 
   const rewind = `bucket rewind doubted --from-backup ${folder} --yes --no-undo`;
   const countOf = async (value: string) => (await exported("doubted")).filter((line) => line.includes(value)).length;
