@@ -93,6 +93,11 @@ export class FrameParser {
   /** `payloadBytesMax` is small during the handshake, and raised after it. */
   constructor(public payloadBytesMax: number) {}
 
+  /** Whether all that has come was returned as whole frames. */
+  get isEmpty(): boolean {
+    return this.partialBytes === 0;
+  }
+
   /** The frame of which only a part has come: the first word of its payload, and how many bytes it lacks. */
   get incomplete(): { readonly firstWord: number; readonly missingBytes: number } | undefined {
     const { partial, partialBytes } = this;

@@ -208,9 +208,9 @@ test("a batch of puts and deletes of registers is repeated, and says how long af
 });
 
 test("a refusal for a version is certain only while the idempotency key is remembered", OVER_HTTP, async () => {
-  for (const [ageMs, mayHaveApplied] of [
-    [1000, false],
-    [31_000, true],
+  for (const [ageMs, code, mayHaveApplied] of [
+    [1000, "precondition-failed", false],
+    [31_000, "timeout", true],
   ] as const) {
     const refusesLate: (typeof deeds)[number] = (_asked, response) => {
       world.pass(ageMs);
@@ -218,6 +218,6 @@ test("a refusal for a version is certain only while the idempotency key is remem
     };
     deeds = [breaks, refusesLate];
     const put = db.bucket("b").put("k", 1, { ...named, version: CONTEXT, timeoutMs: 600_000 });
-    await assert.rejects(put, { code: "precondition-failed", mayHaveApplied });
+    await assert.rejects(put, { code, mayHaveApplied });
   }
 });

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
 import { after, before, test } from "node:test";
-import { StandstillWatch } from "../../src/server/edge/caller-watch.js";
+import { LateWrites } from "../../src/core/node/late-writes.js";
 import { ROUTES } from "../../src/server/http/routes/admin.js";
 import { murmur } from "../cli/harness.js";
 import { holdBody } from "../held-request.js";
@@ -160,7 +160,7 @@ test("after a standstill, only the drops that name a deadline are made: those of
   await new RawDynamo(node.url).ok("CreateTable", tableNamed("Stalled"));
   const redis = await RawClient.to(node.port);
   context.after(() => redis.socket.destroy());
-  const { mock } = context.mock.method(StandstillWatch.prototype, "mayHaveDelayed", () => true);
+  context.mock.method(LateWrites.prototype, "hasStoodStillSince", () => true);
   for (const path of dropsOf("stalled")) assert.match(await ask("DELETE", path), /^503 .*has stood still/);
   assert.match(
     await new RawDynamo(node.url).result("DeleteTable", { TableName: "Stalled" }),
@@ -168,7 +168,6 @@ test("after a standstill, only the drops that name a deadline are made: those of
   );
   await redis.expect(["FLUSHDB", /^-TRYAGAIN .*stood still/]);
   await assertWhole("stalled");
-  mock.resetCalls();
 
   assert.deepEqual(await node.db.dropIndex("stalled", "byUser"), { changed: true });
   assert.deepEqual(await node.db.alterBucket("stalled", { feed: false }), { changed: true });
@@ -178,23 +177,4 @@ test("after a standstill, only the drops that name a deadline are made: those of
     assert.equal(code, 0, stderr);
     assert.doesNotMatch(stderr, /already/);
   }
-  assert.equal(mock.callCount(), 0);
-});
-
-test("a standstill counts for the requests that were read before it, and just after it", (context) => {
-  let nowMs = 0;
-  context.mock.method(performance, "now", () => nowMs);
-  const watch = new StandstillWatch({ peerSilenceMsMax: 1600 });
-  const passUntil = (untilMs: number) => {
-    while (nowMs < untilMs) watch.beat(++nowMs);
-  };
-  passUntil(5000);
-  assert.equal(watch.mayHaveDelayed(100), false);
-  nowMs = 7000;
-  assert.equal(watch.mayHaveDelayed(7000), true, "the timer has not come yet");
-  passUntil(9000);
-  assert.deepEqual(
-    [100, 7500, 8500].map((readMs) => watch.mayHaveDelayed(readMs)),
-    [true, true, false],
-  );
 });

@@ -7,6 +7,7 @@
 
 import type { ClientLimits } from "../limits.js";
 import type { ServerLimits } from "../requests/attempt-failure.js";
+import { REMEMBERED_MS } from "../requests/retry-window.js";
 import type { ClientWorld } from "../time/world.js";
 import { BATCH_ITEMS_MAX } from "../types/batch-types.js";
 
@@ -28,6 +29,11 @@ export class NodeLimits {
   /** The timeout to send to a node when the call has `leftMs` left. */
   timeoutMs(leftMs: number): number {
     return Math.min(nodeTimeoutMs(leftMs, this.limits), this.most("requestDeadlineMsMax"));
+  }
+
+  /** For how long the nodes remember the idempotency key of any write. */
+  get rememberedMs(): number {
+    return Math.min(REMEMBERED_MS, this.most("requestDeadlineMsMax"));
   }
 
   /** The most items in a batch that the client makes by itself, of increments. */

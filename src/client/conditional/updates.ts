@@ -36,6 +36,8 @@ type Change<Value> = (value: Value | undefined) => Value | undefined | Promise<V
 interface UndecidedWrite<Value> {
   readonly value: Value;
   readonly idempotencyKey: string | undefined;
+  /** When the write was sent; undefined once all its attempts were refused. */
+  inDoubtSinceMs: number | undefined;
   /** Undefined if all attempts were refused. It rejects if the outcome stays unknown. */
   readonly outcome: Promise<unknown>;
   stopWaiting(): void;
@@ -126,11 +128,12 @@ export class Update<Value> {
     if (!(await queuedCall.beforeWrite([key.address], [key.address]))) return undefined;
 
     return await new Promise((resolve, reject) => {
+      let sentMs: number | undefined;
       // With two undecided writes, nobody could tell which of them was applied.
       const mayGoOn = read.version === undefined && undecided === undefined;
       const goOnIfUnmet = (refusal: unknown, stopWaiting: () => void): boolean => {
         if (!mayGoOn || !isUnmet(refusal)) return false;
-        this.undecided ??= { value, idempotencyKey, outcome, stopWaiting };
+        this.undecided ??= { value, idempotencyKey, inDoubtSinceMs: sentMs, outcome, stopWaiting };
         resolve(undefined);
         return true;
       };
@@ -145,14 +148,20 @@ export class Update<Value> {
         onEarlyRefusal: goOnIfUnmet,
       };
       const sent = windowed.send("put", 1, () =>
-        withRetries(deps.world, options.signal, () => key.write(bytes, writing)),
+        withRetries(deps.world, options.signal, (inDoubtSinceMs) => {
+          sentMs ??= deps.world.nowMs();
+          return key.write(bytes, { ...writing, inDoubtSinceMs: undecided?.inDoubtSinceMs ?? inDoubtSinceMs });
+        }),
       );
       // Unlike `create`, an update that has created its key changes it again when it is repeated.
       const noted = FunctionScope.noteWrite(deps, sent, () => coveringKeys([key.address]));
       const outcome = ifMet(noted, read.version !== undefined);
 
       outcome.then(
-        (result) => resolve(result === undefined ? undefined : { value }),
+        (result) => {
+          if (result === undefined && this.undecided?.outcome === outcome) this.undecided.inDoubtSinceMs = undefined;
+          resolve(result === undefined ? undefined : { value });
+        },
         (error) => {
           if (undecided !== undefined && this.provesApplied(error)) resolve(undecided);
           else if (!goOnIfUnmet(error, () => {})) reject(error);

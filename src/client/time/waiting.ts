@@ -67,7 +67,7 @@ export function outageMs(failures: number, { random }: ClientWorld): number {
 }
 
 const TRIES_MAX = 3;
-/** A busy key of an agreed bucket remembers idempotency keys for 30 s. No try begins later than this after the first. */
+/** No try begins later than this after the first. */
 const TRYING_MS_MAX = 10_000;
 
 /** The longest time for which `withRetries` goes on, if each try fails after `tryMs`. */
@@ -78,20 +78,25 @@ export function retryingMsMax(tryMs: number): number {
   return totalMs;
 }
 
-/** Makes a request again if it fails for a transient reason. It must be a read, or a write that counts once. */
+/**
+ * Makes a request again if it fails for a transient reason. It must be a read, or a write that counts once. `request`
+ * is told when the first try began that may have been applied.
+ */
 export async function withRetries<Result>(
   world: ClientWorld,
   signal: Abort | undefined,
-  request: () => Promise<Result>,
+  request: (inDoubtSinceMs: number | undefined) => Promise<Result>,
 ): Promise<Result> {
   const untilMs = world.nowMs() + TRYING_MS_MAX;
-  let mayHaveApplied = false;
+  let inDoubtSinceMs: number | undefined;
   for (let tries = 1; ; tries++) {
+    const startedMs = world.nowMs();
     try {
-      return await request();
+      return await request(inDoubtSinceMs);
     } catch (error) {
       if (!(error instanceof MurmurError) || error === signal?.reason) throw error;
-      mayHaveApplied ||= error.mayHaveApplied;
+      if (error.mayHaveApplied) inDoubtSinceMs ??= startedMs;
+      const mayHaveApplied = inDoubtSinceMs !== undefined;
       if (!isTransient(error) || tries === TRIES_MAX || world.nowMs() >= untilMs) {
         throw mayHaveApplied === error.mayHaveApplied ? error : errorOf({ ...error, mayHaveApplied });
       }

@@ -136,8 +136,8 @@ export async function commit(shared: ClientDeps, items: SentItems, options: Tran
     attempts,
     beginning,
   };
-  const { results = [], failed } = await withRetries(shared.world, options.signal, () =>
-    send(shared, request, options),
+  const { results = [], failed } = await withRetries(shared.world, options.signal, (inDoubtSinceMs) =>
+    send(shared, request, { ...options, inDoubtSinceMs }),
   );
   if (failed === undefined) {
     return {

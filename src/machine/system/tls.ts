@@ -171,7 +171,7 @@ export class TlsPort {
   }
 }
 
-/** The TCP connection below a TLS connection. node:tls has it under this private name. */
-function underlying(socket: TLSSocket): Socket {
-  return (socket as unknown as { _parent: Socket })._parent;
+/** The TCP connection below a TLS connection, which node:tls has under this private name, or a plain one itself. */
+export function underlying(socket: Socket): Socket {
+  return (socket as { _parent?: Socket | null })._parent ?? socket;
 }

@@ -7,7 +7,8 @@ import { Problem } from "../../api/problem.js";
 import { LateFile } from "../../machine/system/late-file.js";
 import { OnceAMinute } from "../../util/once-a-minute.js";
 import { type Access, ANY_TOKEN } from "../edge/access.js";
-import { watchCaller } from "../edge/caller-watch.js";
+import { AFTER_STANDSTILL, watchCaller } from "../edge/caller-watch.js";
+import { standstillRefusal } from "../edge/late-refusals.js";
 import { catalogOf } from "../edge/table-buckets.js";
 import { TOKEN_PREFIX } from "../edge/tokens.js";
 import { bodyEncodingRefusal, expectedBytes, readBody } from "../http/server/body.js";
@@ -57,12 +58,14 @@ export class DynamoEndpoint {
     if (refusal !== undefined) return exchange.refuse(refusal);
     const caller =
       target.changes === "tables"
-        ? { callerWatch: watchCaller(edge, request), topologyVersionWhenRead: edge.node.topologyVersion }
+        ? { callerWatch: watchCaller(edge, exchange), topologyVersionWhenRead: edge.node.topologyVersion }
         : undefined;
     readBody(edge, request, response, { what: "a request", bytesMax }, async (body) => {
       if (body === undefined) return exchange.release();
       const service = this.service ?? (await this.load());
       if (service instanceof Problem) exchange.refuse(service);
+      // The code for other clients would become a ThrottlingException, after which some SDKs slow down all their calls.
+      else if (target.changes && standstillRefusal(exchange)) exchange.refuse(AFTER_STANDSTILL);
       else await service.respond(exchange, target, body, caller);
       exchange.release();
     });

@@ -6,6 +6,7 @@
 
 import { TRANSACTION_BYTES_MAX } from "../../core/agreement/transactions/transaction-api.js";
 import type { View } from "../../core/crdt/lattice.js";
+import type { Epoch } from "../../core/node/late-writes.js";
 import type { Edge } from "../edge/edge.js";
 import { DraftCommit, retryConflicts } from "../edge/queues/conflict-retries.js";
 import type { Claim } from "../edge/read-budget.js";
@@ -46,6 +47,8 @@ export interface AtomicChange {
   /** The key of each step. */
   readonly targets: readonly Target[];
   readonly watched: readonly Watched[];
+  /** The epoch in which the change has joined its queues. */
+  readonly epoch?: Epoch;
 }
 
 /** All keys of a change, each once. */
@@ -94,6 +97,7 @@ export class AtomicChanges {
   }
 
   private async tryOnce(changes: readonly AtomicChange[], claims: readonly Claim[]): Promise<(Reply[] | undefined)[]> {
+    this.changes.refuseIfLate(changes.find(mayWrite)?.epoch);
     const keys = await this.open(changes, claims);
     const keyOf: KeyOf = (target) => keys.get((target as Target).id) as OpenKey;
     const replies: (DeferredReply[] | undefined)[] = [];

@@ -16,6 +16,7 @@ import type { Delete, Op, Put } from "../../core/crdt/operation.js";
 import { withRepeats } from "../../core/crdt/redis/redis-dependent-edits.js";
 import { contentBesideExpiry, editedJsonOf, lazyValueIn } from "../../core/crdt/redis/redis-json.js";
 import { contentOf, stringValue, unlessExpired, VALUE_JSON, type Value } from "../../core/crdt/redis/redis-value.js";
+import type { Epoch } from "../../core/node/late-writes.js";
 import { LargeKeyWarnings } from "../../core/replica/packed/large-keys.js";
 import type { Edge } from "../edge/edge.js";
 import { retryConflicts } from "../edge/queues/conflict-retries.js";
@@ -31,6 +32,7 @@ import { LastVersions } from "./last-versions.js";
 import { conflictErrors, FailureRefusal, type NodeRequests } from "./node-requests.js";
 import { asRefusal, Refusal, type Reply, sizeOf } from "./reply.js";
 import { keepPart } from "./reply-room.js";
+import { LATE } from "./resending.js";
 import type { Statistics } from "./statistics.js";
 
 /** The steps of a command or a transaction on one key. */
@@ -48,6 +50,8 @@ export interface Job {
   readonly session: number;
   readonly sender?: CommandSender | undefined;
   readonly bytes: number;
+  /** The epoch in which the job has joined its queue. */
+  readonly epoch?: Epoch;
   /** Pays for the replies. The first of the jobs that run together also pays for the key's value. */
   readonly claim: Claim;
 }
@@ -82,7 +86,7 @@ export class KeyChanges {
 
   constructor(
     private readonly requests: NodeRequests,
-    private readonly edge: Pick<Edge, "limits" | "wallMs" | "node" | "meter" | "log">,
+    private readonly edge: Pick<Edge, "limits" | "wallMs" | "node" | "meter" | "log" | "lateWrites">,
     private readonly counts: Pick<Statistics, "countReads">,
   ) {
     const { meter, log } = edge;
@@ -102,7 +106,8 @@ export class KeyChanges {
   }
 
   private async tryOnce(target: Target, jobs: readonly Job[]): Promise<Replies> {
-    const { read, write, claim } = jobs[0] as Job;
+    const { read, write, claim, epoch } = jobs[0] as Job;
+    if (write !== undefined) this.refuseIfLate(epoch);
     const isAgreed = target.kind === "agreed";
     const overwrites = isAgreed && jobs.every(isBlind);
     const last = overwrites ? this.lastVersions.of(target.id) : undefined;
@@ -119,6 +124,11 @@ export class KeyChanges {
     if (write !== undefined && draft.needsWrite) await this.save(target, write, draft, view, senderOf(jobs));
     for (const { steps } of jobs.slice(0, replies.length)) this.counts.countReads(steps, draft);
     return settled(replies);
+  }
+
+  /** Throws if a write has waited through a standstill, in its queue or for another try. */
+  refuseIfLate(epoch: Epoch | undefined): void {
+    if (epoch !== undefined && this.edge.lateWrites.isLate(epoch)) throw LATE;
   }
 
   /** Runs blind jobs on an agreed key that probably has this version. Returns undefined if it has not. */

@@ -83,6 +83,16 @@ export class Parser {
     return request;
   }
 
+  /** The words of the whole requests that `next` will return, up to any bytes that are no request. */
+  *peek(bytesMax: number): Generator<readonly string[]> {
+    const copy = Object.assign(new Parser(), this, { words: [...this.words] }) as Parser;
+    try {
+      for (let request = copy.next(bytesMax); request !== undefined; request = copy.next(bytesMax)) yield request.words;
+    } catch {
+      // `next` will throw the same.
+    }
+  }
+
   private read(bytesMax: number): Request | undefined {
     while (this.wordsLeft === 0) {
       if (this.text.startsWith(PING, this.at)) {

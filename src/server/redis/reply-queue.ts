@@ -33,6 +33,8 @@ export interface PendingReply {
   /** The memory that it takes. For a shared reply that is less than its length. */
   bytes: number;
   causesResending: boolean;
+  /** Set for the refusal of a late write on a connection that ends. Without a reply, its client sends the write again. */
+  mayBeWithheld?: true;
   /** Set if `data` is the part of a published message that is still to be written. */
   message: { readonly shared: SharedMessage; readonly holder: MessageHolder } | undefined;
 }
@@ -149,6 +151,7 @@ export class ReplyQueue implements PipelinedClient {
         count++;
         continue;
       }
+      if (reply.mayBeWithheld && !this.mustSend(count)) break;
       if (known === undefined || (bytes < known.length && !this.mayCopy())) break;
       const mayPrecedeWrite = hasUnbegun || count < this.beforeWrite;
       const data = causesResending && mayPrecedeWrite ? markedAsPipelined(known) : known;
@@ -167,6 +170,16 @@ export class ReplyQueue implements PipelinedClient {
     this.socket.uncork();
     this.edge.backPressure.add(this);
     return count > 0;
+  }
+
+  /**
+   * Whether the refusal at this place must be sent, because another reply follows it. Once all from there on are known
+   * to be such refusals, they are dropped.
+   */
+  private mustSend(place: number): boolean {
+    const others = this.pending.slice(place).filter(({ mayBeWithheld }) => !mayBeWithheld);
+    if (others.length === 0) for (const { bytes } of this.pending.splice(place)) this.bytes -= bytes;
+    return others.some(({ data }) => data !== undefined);
   }
 
   /** Writes as much of a message as the socket takes now, and returns whether that was all. */

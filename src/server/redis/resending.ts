@@ -5,7 +5,12 @@
  * pipeline or to none, whereas a node judges each key alone, so the other increments would count twice. A node cannot
  * see where a pipeline begins. So any such error gets another code in front, if a write follows it or may follow it.
  */
+import { STOOD_STILL } from "../edge/caller-watch.js";
 import type { CommandCall, Lane } from "./command.js";
+import { JobRefusal, type Refusal } from "./reply.js";
+
+/** The refusal of a write that has waited through a standstill. Where it can, the node ends the connection instead. */
+export const LATE: Refusal = new JobRefusal(`TRYAGAIN ${STOOD_STILL}; nothing was changed`);
 
 /** No client repeats anything after this code. It is not `ERR`, for the reason given at `UNSUPPORTED`. */
 const PIPELINED = "PIPELINED";

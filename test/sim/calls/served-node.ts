@@ -10,6 +10,7 @@ import {
   type KeyedRequest,
   type RequestMessage,
 } from "../../../src/api/wire/request-frames.js";
+import type { Epoch } from "../../../src/core/node/late-writes.js";
 import type { Node } from "../../../src/core/node/node.js";
 import { serveData } from "../../../src/server/http/routes/data.js";
 import { DirectExchange, isPlain, withPath } from "../../../src/server/http/server/direct-requests.js";
@@ -51,7 +52,12 @@ export class ServedNode {
       topologyVersion: () => node.ring.topologyVersion,
     };
     this.edge = new HttpEdge(deps, () => undefined);
-    const { internalErrors } = this.edge;
+    const { internalErrors, lateWrites } = this.edge;
+    const beat = () => {
+      lateWrites.beat();
+      clock.after(config.limits.pingIntervalMs, beat);
+    };
+    beat();
     const report = internalErrors.report.bind(internalErrors);
     internalErrors.report = (protocol, thrown) => {
       onInternalError(thrown);
@@ -67,10 +73,11 @@ export class ServedNode {
   accept(payload: Uint8Array, peer: Peer, onRead: () => void): () => void {
     const socket = { destroyed: false } as Socket;
     let response: { destroy(): void } | undefined;
+    const { epoch } = this.edge.lateWrites;
     this.open.add(peer);
     this.whenAwake(() => {
       onRead();
-      response = this.serve(payload, socket, peer);
+      response = this.serve(payload, socket, peer, epoch);
     });
     return () =>
       this.whenAwake(() => {
@@ -105,12 +112,20 @@ export class ServedNode {
     else this.unread.push(action);
   }
 
-  private serve(payload: Uint8Array, socket: Socket, peer: Peer): { destroy(): void } {
+  private serve(payload: Uint8Array, socket: Socket, peer: Peer, epoch: Epoch): { destroy(): void } {
     const { edge } = this;
     const onResponse = (_id: number, response: Uint8Array | undefined) => {
       if (this.open.delete(peer) && response !== undefined) peer.onResponse(response);
     };
-    const connection = { socket, req: { socket }, shared: SHARED_HEADERS, writableLength: 0, onResponse };
+    const connection = {
+      socket,
+      req: { socket },
+      shared: SHARED_HEADERS,
+      writableLength: 0,
+      epoch,
+      onResponse,
+      leave() {},
+    };
     const keyed = isKeyedRequest(payload) ? (decodeKeyedRequest(payload, NO_TARGET) as KeyedRequest) : undefined;
     if (keyed !== undefined && isPlain(edge, keyed)) {
       const exchange = new DirectExchange(edge, connection, keyed, SHARED_HEADERS);
@@ -121,7 +136,7 @@ export class ServedNode {
 
     const message = keyed === undefined ? (decodeRequest(payload) as RequestMessage) : withPath(keyed);
     const response = new FramedResponse(connection, message.id, true);
-    const request = new FramedRequest(socket, message, SHARED_HEADERS);
+    const request = new FramedRequest(socket, message, SHARED_HEADERS, epoch);
     dispatch(edge, request, response, (exchange) => serveData(exchange) || serveReport(exchange));
     return response;
   }

@@ -183,8 +183,13 @@ export class Site {
   }
 }
 
-function settingsOf({ type, hasFeed }: Script) {
-  return { type, cells: type === "row" ? "register" : undefined, ...(hasFeed && { feed: true }) };
+function settingsOf({ type, hasFeed, isAgreed }: Script) {
+  return {
+    type,
+    cells: type === "row" ? "register" : undefined,
+    ...(hasFeed && { feed: true }),
+    ...(isAgreed && { isAgreed }),
+  };
 }
 
 function optionsOf(script: Script): SimClusterOptions {

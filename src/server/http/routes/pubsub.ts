@@ -7,6 +7,7 @@ import { badRequest, Problem } from "../../../api/problem.js";
 import { CHANGED_STREAM, PUBLISHED } from "../../../api/reports/pubsub-reports.js";
 import { scopeOf, type Topic } from "../../../core/pubsub/pubsub.js";
 import { utf8 } from "../../../util/bytes.js";
+import { WAITED } from "../../edge/late-refusals.js";
 import { expectedBytes, readBody } from "../server/body.js";
 import { type Parameter, RESPONDED, type Route, type RouteCall, route } from "./route.js";
 import { topicsRefusal } from "./subscriptions.js";
@@ -63,9 +64,13 @@ async function publish({ edge, request, response, query: { channel } }: RouteCal
   const bytesMax = edge.limits.valueBytesMax;
   const refusal = edge.access?.rolesRefusal(request.headers, [{ role: "write", bucket: scopeOf(channel) }]);
   if (refusal instanceof Problem) return refusal;
-  const receiveAndPublish = (resolve: (result: z.infer<typeof PUBLISHED> | typeof RESPONDED) => void) =>
+  const receiveAndPublish = (resolve: (result: z.infer<typeof PUBLISHED> | Problem | typeof RESPONDED) => void) =>
     readBody(edge, request, response, { what: "a message", bytesMax }, (bytes) => {
       if (bytes === undefined) return resolve(RESPONDED);
+      if (edge.lateWrites.isLate(edge.epochOf(request))) {
+        if (edge.backlogs.isLong(request.socket)) response.shouldKeepAlive = false;
+        return resolve(WAITED);
+      }
       edge.node.pubsub.publish([{ channel, bytes }], ({ receivers: [receivers = 0], unreached }) => {
         const cutOff = unreached.length > 0 && edge.reports.cutOff() !== undefined;
         resolve({ receivers, unreached: [...unreached], cutOff });

@@ -95,7 +95,7 @@ async function serve(
 /** Runs a route that destroys something, unless the request says more than the route understands, or may be late. */
 async function handleDestructive(route: Route, call: RouteCall<{ readonly deadline?: number }>): Promise<unknown> {
   const { edge, request, response, query } = call;
-  const callerWatch = watchCaller(edge, request, query.deadline);
+  const callerWatch = watchCaller(edge, { socket: request.socket, epoch: edge.epochOf(request) }, query.deadline);
   const stateWhenRead = edge.reports.clusterLog()?.state;
   if (hasBody(request.headers)) {
     const body = await new Promise<Uint8Array | undefined>((done) =>

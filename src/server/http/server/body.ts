@@ -7,6 +7,7 @@ import { badRequest, Problem } from "../../../api/problem.js";
 import { asBuffer, NO_BYTES } from "../../../util/bytes.js";
 import type { Items } from "../../edge/access.js";
 import type { BodyLimit, BodyParser } from "../../edge/exchange.js";
+import { standstillRefusal } from "../../edge/late-refusals.js";
 import { FramedRequest } from "./framed-call.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
 import type { HttpEdge } from "./http-edge.js";
@@ -52,7 +53,8 @@ export function withItems<Parsed>(
     const items = itemsOf(parsed);
     const { reads = [], writes = [] } = items;
     const denied = edge.access?.itemsRefusal(request.headers, items);
-    return denied ?? exchange.reserve(0, Math.max(0, reads.length + writes.length - 1)) ?? parsed;
+    const late = writes.length > 0 ? standstillRefusal(exchange) : undefined;
+    return denied ?? late ?? exchange.reserve(0, Math.max(0, reads.length + writes.length - 1)) ?? parsed;
   };
 
   const limit = { what, bytesMax: edge.limits.batchBytesMax };

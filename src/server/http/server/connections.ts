@@ -5,9 +5,11 @@
 import type { IncomingMessage, Server } from "node:http";
 import type { Socket } from "node:net";
 import { CONNECTIONS_ARE_OPEN, overloaded, Problem } from "../../../api/problem.js";
+import type { Epoch } from "../../../core/node/late-writes.js";
 import type { Log } from "../../../core/ports.js";
 import { OPEN_FILES_LIMIT } from "../../../machine/system/file-descriptors.js";
 import type { Listener } from "../../../machine/system/listener.js";
+import { underlying } from "../../../machine/system/tls.js";
 import { OnceAMinute } from "../../../util/once-a-minute.js";
 import { dueResponse, endRaw } from "./client-connection.js";
 import type { FrameConnections } from "./frame-connection.js";
@@ -44,6 +46,7 @@ export interface ConnectionOptions {
 export class Connections {
   private readonly sockets = new Set<Socket>();
   private readonly spare = new WeakSet<Socket>();
+  private readonly acceptedIn = new WeakMap<Socket, Epoch>();
   private isClosing = false;
   private readonly refusals = new OnceAMinute();
 
@@ -56,7 +59,10 @@ export class Connections {
     private readonly others: readonly Pick<FrameConnections, "has" | "leave" | "destroy">[],
   ) {
     server.maxConnections = edge.limits.connectionsMax + SPARE_CONNECTIONS;
-    server.on("drop", () => this.onRefused());
+    server.on("drop", () => {
+      edge.backlogs.onAccepted();
+      this.onRefused();
+    });
   }
 
   /** How many connections are open. */
@@ -78,10 +84,20 @@ export class Connections {
     return this.spare.has(socket);
   }
 
+  /** Called first with each TCP connection. */
+  onAccepted(socket: Socket): void {
+    this.acceptedIn.set(socket, this.edge.backlogs.onAccepted());
+  }
+
   /** Counts a connection. Called before its first request, and with TLS after its handshake. */
   add(socket: Socket): void {
+    const { backlogs } = this.edge;
     this.sockets.add(socket);
-    socket.once("close", () => this.sockets.delete(socket));
+    backlogs.add(socket, this.acceptedIn.get(underlying(socket)) as Epoch);
+    socket.once("close", () => {
+      this.sockets.delete(socket);
+      backlogs.delete(socket);
+    });
     if (this.isClosing) return endRaw(this.edge, socket, DRAINING);
     if (this.sockets.size <= this.edge.limits.connectionsMax) return;
     this.spare.add(socket);

@@ -3,8 +3,9 @@
  */
 
 import type { Problem } from "../../../api/problem.js";
+import type { Epoch } from "../../../core/node/late-writes.js";
 import { Edge, type EdgeDeps } from "../../edge/edge.js";
-import type { HttpResponse } from "./http-call.js";
+import type { HttpRequest, HttpResponse } from "./http-call.js";
 import type { HttpExchange } from "./http-exchange.js";
 import { ResponseBatch } from "./response-batch.js";
 import { SlowHttp } from "./slow-http.js";
@@ -23,5 +24,10 @@ export class HttpEdge extends Edge {
     readonly serverRefusal: (exchange: HttpExchange) => Problem | undefined,
   ) {
     super(deps);
+  }
+
+  /** The epoch in which a request has reached this machine. */
+  epochOf(request: HttpRequest): Epoch {
+    return request.epoch ?? this.lateWrites.epoch;
   }
 }

@@ -36,10 +36,17 @@ function backgroundRefusal(headers: IncomingHttpHeaders): Problem | undefined {
  */
 export function backgroundOf(edge: Edge, headers: IncomingHttpHeaders, socket: Socket): BackgroundRequest | undefined {
   if (headers["murmur-priority"] !== "background") return undefined;
-  const ageMs = edge.wallMs() - Number(headers["murmur-sent"] ?? headers["murmur-began"]) / US_PER_MS;
+  const sentUs = earliestSentUsOf(headers);
+  const ageMs = sentUs === undefined ? 0 : Math.max(0, edge.wallMs() - sentUs / US_PER_MS);
   const mayWait = headers["murmur-urgent"] === undefined;
   const roundTripMs = Number(headers["murmur-round-trip"] ?? 0);
-  return new BackgroundRequest(socket, Number.isFinite(ageMs) ? Math.max(0, ageMs) : 0, mayWait, roundTripMs);
+  return new BackgroundRequest(socket, ageMs, mayWait, roundTripMs);
+}
+
+/** When a request was sent at the earliest, by its own word. A malformed time is refused by the route. */
+export function earliestSentUsOf(headers: IncomingHttpHeaders): number | undefined {
+  const sentUs = Number(headers["murmur-sent"] ?? headers["murmur-began"]);
+  return Number.isFinite(sentUs) ? sentUs : undefined;
 }
 
 /** How much of its timeout a request has used at its client. */

@@ -10,7 +10,6 @@ import { replicationFactor } from "../../../core/config/cluster.js";
 import type { Level } from "../../../core/config/limits.js";
 import type { ListPosition } from "../../../core/coordinator/listing/list.js";
 import { Glob } from "../../../util/glob.js";
-import { STOOD_STILL } from "../../edge/caller-watch.js";
 import { Claim } from "../../edge/read-budget.js";
 import { SYNTAX } from "../arguments.js";
 import { type Args, type CommandStep, type Commands, REPLACES } from "../command.js";
@@ -19,6 +18,7 @@ import { FailureRefusal } from "../node-requests.js";
 import { checkPatterns } from "../patterns.js";
 import { asRefusal, checkReplyBytes, OK, Refusal, type Reply, sizeOf } from "../reply.js";
 import { keepPart } from "../reply-room.js";
+import { LATE } from "../resending.js";
 import type { Session } from "../session.js";
 import { literalStart } from "./scan.js";
 
@@ -124,9 +124,8 @@ async function flush(session: Session, databases: readonly number[], args: reado
   if (args.length > 1 || !/^A?SYNC$/i.test(args[0] ?? "SYNC")) throw SYNTAX;
   const buckets = bucketsOf(session, databases, "");
   for (const bucket of buckets) session.allow("write", bucket);
-  if (session.node.edge.standstills.mayHaveDelayed(performance.now())) {
-    throw new Refusal(`TRYAGAIN ${STOOD_STILL}; nothing was deleted`);
-  }
+  // Unlike other writes, this one is refused even by a node without peers.
+  if (session.node.edge.lateWrites.hasStoodStillSince(session.client.epoch)) throw LATE;
   let hasBegun = false;
   try {
     for (const bucket of buckets) {
