@@ -1,6 +1,6 @@
 /**
- * The clients of the agreed bucket (agreed/): compare-and-set on one cell, and in some runs transactions and values
- * that expire. They go on until the faults end.
+ * The clients of the agreed bucket (agreed/): compare-and-set on one cell, and in some runs transactions, values
+ * that expire, and clients that fail over. They go on until the faults end.
  */
 
 import type { NodeId } from "../core/ports.js";
@@ -9,6 +9,7 @@ import { ALL_RECORDS, bucketIn, keyIn, sortIn } from "../core/replica/storage-ke
 import { publicNameOf } from "../core/ring/generations.js";
 import { pick } from "../util/seeded-random.js";
 import { APPEND_PROBES, Appends } from "./agreed/appends.js";
+import { Failovers } from "./agreed/failovers.js";
 import { LEDGER_PROBES } from "./agreed/ledger.js";
 import { LEFTOVER_PROBES, leftoversOf } from "./agreed/leftovers.js";
 import { type AgreedLoad, requestFor } from "./agreed/load.js";
@@ -40,12 +41,13 @@ export class AgreedClients {
     host: ClientHost,
     private readonly shape: Shape,
   ) {
-    const { transfers, reservations } = shape;
+    const { transfers, reservations, failoverGapMs } = shape;
     this.host = { ...host, serves: (node) => !host.isStopped() && host.serves(node) };
     this.appends = new Appends(this.host);
     this.gapsMs.set(this.appends, pick(host.random, APPEND_GAPS_MS));
     if (transfers) this.gapsMs.set(new Transfers(this.host, transfers.keys), transfers.gapMs);
     if (reservations) this.gapsMs.set(new Reservations(this.host, reservations.keys), reservations.gapMs);
+    if (failoverGapMs !== undefined) this.gapsMs.set(new Failovers(this.host), failoverGapMs);
   }
 
   get keys(): string[] {

@@ -8,6 +8,7 @@ import { drawScript } from "../../src/sim/script/draw.js";
 import { FIRST_KEY } from "../../src/sim/script/draw-changes.js";
 import { CONVERSION_SEEDS_FROM, LAYOUT_SEEDS_FROM } from "../../src/sim/script/draw-layouts.js";
 import { EXPIRING_SEEDS_FROM, REDIS_SEEDS_FROM } from "../../src/sim/script/draw-redis.js";
+import { SUSPENSION_SEEDS_FROM } from "../../src/sim/script/draw-suspensions.js";
 import type { Script, ScriptStep } from "../../src/sim/script/script.js";
 import { type RunResult, simulate } from "../../src/sim/simulation.js";
 import { murmur } from "../cli/harness.js";
@@ -18,6 +19,7 @@ const SEEDS_IN_A_ROW = SEEDS / FIRST_SEEDS.length;
 const CONVERSION_SEEDS = 6;
 const REDIS_SEEDS = 6;
 const EXPIRING_SEEDS = 6;
+const SUSPENSION_SEEDS = 3;
 const REPEATED_EVERY = 10;
 /** Probes that these seeds need not hit. */
 const RARE: readonly string[] = ["less important work was shed"];
@@ -75,6 +77,7 @@ test(`${SEEDS} seeds pass, make every check and hit every probe, and every tenth
   runs.push(...(await runsOf(CONVERSION_SEEDS_FROM, CONVERSION_SEEDS)));
   runs.push(...(await runsOf(REDIS_SEEDS_FROM, REDIS_SEEDS)));
   runs.push(...(await runsOf(EXPIRING_SEEDS_FROM, EXPIRING_SEEDS)));
+  runs.push(...(await runsOf(SUSPENSION_SEEDS_FROM, SUSPENSION_SEEDS)));
 
   const checks = new Checks();
   for (const run of runs) checks.add(run.checks);

@@ -44,6 +44,7 @@ export const CHECKS = {
   agreedExpiry: "agreement: a value expires on time",
   agreedStaysExpired: "agreement: an expired value stays away",
   agreedTidy: "agreement: in the end no lock or due value is left",
+  lateWrite: "agreement: a write that its client has given up in a socket undoes no later one",
   transactionSum: "transactions: the accounts keep their sum",
   transactionWhole: "transactions: all writes are seen, or none",
   transactionChecks: "transactions: what a commit has checked was current, and there is no write skew",

@@ -38,6 +38,7 @@ import { LAYOUT_SEEDS_FROM, withLayoutChanges } from "./draw-layouts.js";
 import { REDIS_SEEDS_FROM, withRedisKeys } from "./draw-redis.js";
 import { drawScrubber, withRottenKeys, withScrubber } from "./draw-rot.js";
 import { withSmallSegments } from "./draw-segments.js";
+import { SUSPENSION_SEEDS_FROM, withSuspension } from "./draw-suspensions.js";
 import {
   type NodeTime,
   type Operation,
@@ -60,8 +61,8 @@ const COLLECTS_SOON_CHANCE = 0.3;
 /** The script of a seed. `size` replaces the one that the seed would draw. */
 export function drawScript(seed: number, size?: Pick<Shape, "nodes" | "partitions">): Script {
   const random = new SimRandom(seed);
-  const hasRedisKeys = seed >= REDIS_SEEDS_FROM;
-  const changesLayout = hasRedisKeys ? seed % 3 === 2 : seed >= LAYOUT_SEEDS_FROM;
+  const hasRedisKeys = seed >= REDIS_SEEDS_FROM && seed < SUSPENSION_SEEDS_FROM;
+  const changesLayout = seed >= REDIS_SEEDS_FROM ? seed % 3 === 2 : seed >= LAYOUT_SEEDS_FROM;
   const drawn = withDatacenters(random.fork("datacenters"), drawShape(random.fork("shape"), changesLayout, size));
   const collection = random.fork("memory");
   const shape = happens(collection, COLLECTS_SOON_CHANCE) ? withShortLimits(collection, drawn) : drawn;
@@ -104,7 +105,8 @@ export function drawScript(seed: number, size?: Pick<Shape, "nodes" | "partition
   const converting = withConversions(new SimRandom(`${seed}/conversions`), dropped, durationMs);
   const agreed = withAgreedClients(random.fork("agreed clients"), converting, durationMs);
   const heavy = withHeavyCaller(random.fork("heavy"), withSessions(random.fork("sessions"), agreed, durationMs));
-  return withEditBursts(random.fork("bursts of edits"), heavy);
+  const bursting = withEditBursts(random.fork("bursts of edits"), heavy);
+  return withSuspension(new SimRandom(`${seed}/suspension`), bursting, durationMs);
 }
 
 const HEDGES: readonly HedgePolicy[] = [

@@ -32,6 +32,8 @@ export interface Shape {
   readonly transfers?: AgreedTraffic;
   /** Set if the agreed bucket has values that expire too. */
   readonly reservations?: AgreedTraffic;
+  /** The mean time between two calls of the clients that fail over, in runs that have them (agreed/failovers.ts). */
+  readonly failoverGapMs?: number;
   /** The bucket with a secondary index, in runs that have one (index-clients.ts). */
   readonly indexed?: IndexedBucket;
   /** The mean time between the requests of drop-clients.ts, in runs that drop buckets. */

@@ -18,6 +18,7 @@ import { FEED_MUTANTS } from "./feed-mutants.js";
 import { HOLD_MUTANTS } from "./hold-mutants.js";
 import { DIRECTED_INDEX_MUTANTS, INDEX_MUTANTS } from "./index-mutants.js";
 import { ITEM_MUTANTS } from "./item-mutants.js";
+import { LATE_WRITE_MUTANTS } from "./late-write-mutants.js";
 import { LAYOUT_MUTANTS } from "./layout-mutants.js";
 import { LIFE_MUTANTS } from "./life-mutants.js";
 import { isDirected, type Mutant } from "./mutant.js";
@@ -84,6 +85,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LAYOUT_MUTANTS,
   ...REPEATED_WRITE_MUTANTS,
   ...CALL_MUTANTS,
+  ...LATE_WRITE_MUTANTS,
   ...ROUND_MUTANTS,
   ...SESSION_MUTANTS,
   ...SQLITE_MUTANTS,
