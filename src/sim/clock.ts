@@ -39,6 +39,10 @@ export class SimClock implements Clock {
     return SIM_EPOCH_MS + Math.floor(this.timeMs);
   }
 
+  wallUs(): number {
+    return SIM_EPOCH_MS * 1000 + Math.floor(this.timeMs * 1000);
+  }
+
   after(delayMs: number, fn: () => void): Cancel {
     const timer = new Timer(fn);
     this.schedule(timer, delayMs);
@@ -124,6 +128,10 @@ export class NodeClock implements Clock {
 
   wallMs(): number {
     return SIM_EPOCH_MS + Math.floor(this.nowMs() + this.offsetMs);
+  }
+
+  wallUs(): number {
+    return SIM_EPOCH_MS * 1000 + Math.floor((this.nowMs() + this.offsetMs) * 1000);
   }
 
   after(delayMs: number, fn: () => void): Cancel {

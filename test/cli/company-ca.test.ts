@@ -107,7 +107,7 @@ test("a running node keeps its certificate if peers would refuse the new one", O
     return lines.join("\n");
   };
   const files = { ca: at("ca.crt"), cert: at("n1.crt"), key: at("n1.key") };
-  const clock = { after, nowMs: () => 0, wallMs: () => 0 };
+  const clock = { after, nowMs: () => 0, wallMs: () => 0, wallUs: () => 0 };
   const certificate = new Certificate(files, clock, { info: note, warn: note }, new SimMeter(), "murmur://shop/n1");
   const first = certificate.material;
 

@@ -71,18 +71,3 @@ export function hasDoubtfulExpiry({ hybridClock, clock }: CoordinatorDeps, reque
   const arrivedMs = hybridClock.nowMs() - (arrival === undefined ? 0 : clock.nowMs() - arrival.atMs);
   return Math.abs(arrivedMs - (attempt?.repeatedMs ?? 0) - begunMs) > toleranceMs;
 }
-
-/** A write is acknowledged when its stamp is ahead of its coordinator's clock by at most this time. */
-const LEAD_MS_MAX = 5;
-/** No client's copy of a right clock is further ahead. */
-const LEAD_WAIT_MS_MAX = 2 * CLOCKS_DIFFER_MS;
-
-/**
- * How long the acknowledgement of a write waits for the time of its stamp to pass, like Spanner's commit wait. Where
- * levels do not overlap, only stamps order two writes. A client's stamp is never behind the clock, so after this wait
- * every later call has a higher one. The response lets the client make its copy more exact, so few writes wait.
- */
-export function commitWaitMs({ hybridClock, isClockUsual }: CoordinatorDeps, { begunUs }: CallStamp): number {
-  const waitMs = begunUs / US_PER_MS - hybridClock.nowMs() - LEAD_MS_MAX;
-  return waitMs > 0 && isClockUsual() ? Math.min(waitMs, LEAD_WAIT_MS_MAX) : 0;
-}

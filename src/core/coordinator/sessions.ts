@@ -91,8 +91,7 @@ export function writeInSession(
     );
   // A register's write needs only a higher stamp, and nearly always the clock has passed what the session has seen.
   const needsNoRead =
-    seen !== ALL_REPLICAS &&
-    (isRegister ? highestTimeUs(seen) <= deps.hybridClock.nowMs() * 1000 : isEmptyContext(seen));
+    seen !== ALL_REPLICAS && (isRegister ? highestTimeUs(seen) <= deps.hybridClock.nowUs() : isEmptyContext(seen));
   if (needsNoRead) return writeAfter(request, seen);
   const time = new RequestTime(deps.clock, request.timeoutMs);
   readBeforeWrite(deps, request, seen, (found) => {

@@ -18,6 +18,7 @@ import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
 import type { Refused } from "../rpc/messages.js";
 import { aboveFirstRoundUs, type CallStamp, hasDoubtfulExpiry } from "./call-stamp.js";
+import { stampOnTime } from "./commit-wait.js";
 import type { CoordinatorDeps } from "./deps.js";
 import { cannotStamp, waitedMsOf } from "./repeated-write.js";
 import type { ReplicaCalls } from "./replica-calls.js";
@@ -147,8 +148,19 @@ export class WriteRounds {
       this.guess = ticked;
       this.host.sendStamped(ticked, createdAtUs);
     };
-    if (arrival !== undefined && arrival.stamp.timeUs > seenUs) onTicked(arrival.stamp);
+    const stamp = this.stampWithoutTick(seenUs);
+    if (stamp !== undefined) onTicked(stamp);
     else hybridClock.tick(seenUs, onTicked);
+  }
+
+  /** The stamp from the write's arrival, or one of the present time. The changes of a Redis key all follow the ticks. */
+  private stampWithoutTick(seenUs: number): Stamp | undefined {
+    const { deps } = this;
+    const { arrival, bucket } = this.request;
+    const isRegister = deps.latticeOf(bucket).blind;
+    const arrived = (isRegister ? arrival?.onTime : undefined) ?? arrival?.stamp;
+    if (arrived !== undefined && arrived.timeUs > seenUs) return arrived;
+    return isRegister ? stampOnTime(deps, seenUs) : undefined;
   }
 
   /** The entry counts as old as its stamp: a later delete may be collected, and feeds rely on the times of stamps. */

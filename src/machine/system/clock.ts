@@ -22,6 +22,8 @@ import { type Timer, TimerHeap } from "./timer-heap.js";
 
 export class RealClock implements Clock {
   private readonly timers = new Timers();
+  /** The system time minus the monotonic clock. */
+  private originMs = performance.timeOrigin;
 
   constructor(private readonly wallOffsetMs = 0) {}
 
@@ -31,6 +33,18 @@ export class RealClock implements Clock {
 
   wallMs(): number {
     return Date.now() + this.wallOffsetMs;
+  }
+
+  /**
+   * `Date.now` has only whole milliseconds, so the monotonic clock counts the rest. If its count leaves the present
+   * millisecond, the system time was set, and the origin moves by as much as is certain. Further calls refine it.
+   */
+  wallUs(): number {
+    const beforeMs = Date.now();
+    const nowMs = performance.now();
+    this.originMs = Math.max(this.originMs, beforeMs - nowMs);
+    if (nowMs + this.originMs >= beforeMs + 1) this.originMs = Math.min(this.originMs, Date.now() + 0.999 - nowMs);
+    return Math.round((nowMs + this.originMs + this.wallOffsetMs) * 1000);
   }
 
   after(delayMs: number, fn: () => void): Cancel {

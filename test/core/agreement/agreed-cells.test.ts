@@ -57,7 +57,7 @@ beforeEach(() => {
     else merged.push([node, (request as Merge).entries.map(({ state }) => timeOf(state))]);
     return () => {};
   };
-  const clock = { nowMs: () => nowMs, wallMs: () => nowMs, after };
+  const clock = { nowMs: () => nowMs, wallMs: () => nowMs, wallUs: () => nowMs * 1000, after };
   const later = (step: () => void) => soon.push(step);
   const deps = {
     call: withLateMerges({ call, clock, limits: DEFAULT_LIMITS }),

@@ -130,7 +130,7 @@ test("a write whose stamp is a little ahead waits for its time, and tells the cl
   const beganMs = cluster.clock.wallMs();
   const outcome = cluster.write("n1", call(put("ahead"), 60)({ level: "ONE" }));
   assert.ok(outcome.ok && (outcome.clockMs as number) < beganMs + 10);
-  assert.ok(cluster.clock.wallMs() >= beganMs + 54);
+  assert.ok(cluster.clock.wallMs() >= beganMs + 60);
 });
 
 test("a time that is far from the cluster's is refused, and nothing is written", () => {

@@ -6,7 +6,7 @@ import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { callStampOf } from "../../../src/core/coordinator/call-stamp.js";
 import type { Attempt } from "../../../src/core/coordinator/repeated-write.js";
 import type { WriteRequest } from "../../../src/core/coordinator/requests.js";
-import { EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-context.js";
+import { contextUpTo, EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
@@ -164,8 +164,9 @@ test("a repeated write is not left out when its client has the slow clock of a m
 const AHEAD_MS = 220;
 
 /**
- * A killed owner goes on with stamps that are ahead of the time, and writes "old". `stranger` owns no replica of the key,
- * so it sees that stamp only when the time has passed it. Then "old" looks like a value from after the next call began.
+ * An owner writes "old" with a stamp that is ahead of the time, because of its context. `stranger` owns no replica of the
+ * key, so it sees that stamp only when the time has passed it. Then "old" looks like a value from after the next call
+ * began.
  */
 function clusterWithStampAhead(seed: string, shape = {}) {
   const { cluster, write, read, nowUs } = clusterOf(seed, {}, { nodes: 5, replication: 3, ...shape });
@@ -173,12 +174,8 @@ function clusterWithStampAhead(seed: string, shape = {}) {
   assert.ok(first.ok);
   const owners = first.replicas.map(({ node }) => node);
   const stranger = cluster.ids.find((id) => !owners.includes(id)) as string;
-  const killed = owners[0] as string;
-  assert.ok(write(killed, put("second")).ok);
-  cluster.crash(killed);
-  cluster.start(killed);
-  cluster.run(300);
-  const old = write(killed, put("old"));
+  const context = contextUpTo({ timeUs: nowUs() + 1_700_000, actor: 1n });
+  const old = cluster.write(owners[0] as string, { ...requestOf(put("old")), context });
   assert.ok(old.ok);
   const aheadMs = (highestTimeUs(old.context) - nowUs()) / 1000;
   assert.ok(aheadMs > AHEAD_MS, `${aheadMs} ms ahead`);

@@ -29,6 +29,19 @@ test("real: the wall clock has the given offset", () => {
   assert.ok(Math.abs(aheadMs - 3_600_000) < 1000);
 });
 
+test("real: the microseconds lie within the present millisecond, also after the system time was set", (context) => {
+  const clock = new RealClock();
+  const { now } = Date;
+  for (const setByMs of [0, 3_600_000, -7]) {
+    const mocked = context.mock.method(Date, "now", () => now() + setByMs);
+    const readings = Array.from({ length: 1000 }, () => [Date.now(), clock.wallUs(), Date.now()] as const);
+    mocked.mock.restore();
+    for (const [beforeMs, timeUs, afterMs] of readings)
+      assert.ok(Number.isInteger(timeUs) && timeUs >= beforeMs * 1000 && timeUs <= (afterMs + 1) * 1000);
+    assert.ok(readings.some(([, timeUs]) => timeUs % 1000 !== 0));
+  }
+});
+
 test("real: a delay that has passed is due at once, and one beyond the timers of Node.js is not", async () => {
   const clock = new RealClock();
   const events: string[] = [];

@@ -155,7 +155,7 @@ describe("nodes with certificates", () => {
   async function certified(id: string, issued?: Issued, ca?: string, changes: Partial<SecurityConfig> = {}) {
     write(id, issued ?? (await newNodeCertificate(authority, { cluster: "demo", id, hosts: ["127.0.0.1"] })), ca);
     const tls = { ca: join(folder, "{id}-ca.crt"), cert: join(folder, "{id}.crt"), key: join(folder, "{id}.key") };
-    const clock = { after: () => () => {}, nowMs: () => 0, wallMs: () => 0 };
+    const clock = { after: () => () => {}, nowMs: () => 0, wallMs: () => 0, wallUs: () => 0 };
     const certificate = new Certificate(tlsFilesOf(tls, id), clock, { info: () => {}, warn: () => {} }, new SimMeter());
     const config = { cluster: "demo", nodes: [], security: { ...OPEN, tls, ...changes } };
     return listen(id, { security: new PeerSecurity(config, id, certificate) });

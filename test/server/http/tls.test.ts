@@ -30,7 +30,7 @@ function certificate(log: string[] = []): { certificate: Certificate; look: () =
     look = fn;
     return () => {};
   };
-  const clock = { after, nowMs: () => 0, wallMs: () => 0 };
+  const clock = { after, nowMs: () => 0, wallMs: () => 0, wallUs: () => 0 };
   const note = (line: string) => void log.push(line);
   const meter = new SimMeter();
   return { certificate: new Certificate(files, clock, { info: note, warn: note }, meter), look: () => look(), meter };

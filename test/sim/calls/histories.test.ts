@@ -110,16 +110,14 @@ test("a put whose clock is behind gets above an earlier value in a second round,
   }
 });
 
-test("a put at ONE wins over one that has ended 10 ms before, although the copy of that client's clock was ahead", async () => {
+test("a put at ONE wins over one that has just ended, although the copy of that client's clock was ahead", async () => {
   // Neither replica hears of the other's write in time.
   const cutOff: Fate = { ambush: { kind: "partition", forMs: 400, afterMs: 0 } };
   const early = { clockErrorMs: 60, onlyNode: 0, calls: [call("put", { level: "ONE", fates: [cutOff] })] };
-  for (const afterMs of [20, 70]) {
-    const traces = await tracesOf([early, { onlyNode: 1, calls: [call("put", { level: "ONE", afterMs })] }]);
-    const endedMs = Number(/([\d.]+) {2}a1 ends/.exec(traces[0] as string)?.[1]);
-    if (afterMs >= endedMs + 10) assert.match(traces[0] as string, endsWith("b1"));
-    else assert.equal(afterMs, 20);
-  }
+  const endOf = (trace: string) => Number(/([\d.]+) {2}a1 ends/.exec(trace)?.[1]);
+  const afterMs = Math.max(...(await tracesOf([early])).map(endOf)) + 0.1;
+  for (const trace of await tracesOf([early, { onlyNode: 1, calls: [call("put", { level: "ONE", afterMs })] }]))
+    assert.match(trace, endsWith("b1"));
 });
 
 for (const offsetsMs of [

@@ -3,6 +3,8 @@ import type { Mutant } from "./mutant.js";
 
 const LOG = "core/replica/replaced-stamps.js";
 const CALL_STAMP = "core/coordinator/call-stamp.js";
+const COMMIT_WAIT = "core/coordinator/commit-wait.js";
+const LATER_WINS = "core/coordinator/commit-wait.test";
 const STAMPED = "core/coordinator/call-stamps.test";
 const FINISHED_CALLS = "core/coordinator/finished-calls.test";
 
@@ -47,7 +49,31 @@ export const REPEATED_WRITE_MUTANTS: readonly Mutant[] = [
     name: "stamp-ahead-is-acknowledged-at-once",
     defect: "a put at ONE loses to an earlier one whose client's clock was a little ahead",
     killedBy: [STAMPED, "waits for its time"],
-    edits: [{ file: CALL_STAMP, find: "waitMs > 0 && isClockUsual()", replace: "false" }],
+    edits: [{ file: COMMIT_WAIT, find: "timeUs + 1 - hybridClock.nowUs()", replace: "0" }],
+  },
+  {
+    name: "stamp-ahead-has-an-allowance",
+    defect: "a put is acknowledged 5 ms before its stamp has passed, and wins over the next write",
+    killedBy: [LATER_WINS, "another client's put wins"],
+    edits: [{ file: COMMIT_WAIT, find: "timeUs + 1 - ", replace: "timeUs - 5000 - " }],
+  },
+  {
+    name: "nodes-stamp-whole-milliseconds",
+    defect: "a put loses to one that was acknowledged earlier in the same millisecond",
+    killedBy: [LATER_WINS, "a put that its node stamps"],
+    edits: [
+      {
+        file: "core/replica/hybrid-clock.js",
+        find: "Math.max(this.nextUs(), aboveUs + 1, askedUs)",
+        replace: "Math.max(this.nextUs(), aboveUs + 1, askedUs - (askedUs % 1000))",
+      },
+    ],
+  },
+  {
+    name: "put-takes-a-tick-that-is-ahead",
+    defect: "a put through a node that has just restarted wins over later ones",
+    killedBy: [LATER_WINS, "has just restarted"],
+    edits: [{ file: COMMIT_WAIT, find: "!hybridClock.isAhead", replace: "true" }],
   },
   {
     name: "any-time-is-a-stamp",

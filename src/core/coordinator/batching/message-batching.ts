@@ -292,6 +292,10 @@ export class GroupingClock implements Clock {
     return this.clock.wallMs();
   }
 
+  wallUs(): number {
+    return this.clock.wallUs();
+  }
+
   after(delayMs: number, fn: () => void): Cancel {
     const dueMs = this.nowMs() + delayMs;
     const group = this.due.get(dueMs) ?? this.arm(dueMs, delayMs);

@@ -223,7 +223,7 @@ class ClearPath {
    */
   private awaitOwnClock({ timeUs }: Stamp, onPassed: () => void): void {
     const { clock } = this.deps;
-    const aheadMs = timeUs / 1000 - clock.wallMs();
+    const aheadMs = (timeUs + 1 - clock.wallUs()) / 1000;
     if (aheadMs > 0 && aheadMs <= Math.min(OWN_CLOCK_WAIT_MS_MAX, this.time.remainingMs / 2))
       clock.after(aheadMs, onPassed);
     else onPassed();
@@ -259,7 +259,7 @@ class ClearPath {
     const offsetMs = peers.skew.offsetMs(node) ?? 0;
     // A measured lead may be an error of the measurement. A node that lags by more than the limit coordinates nothing.
     const lagMs = offsetMs < -limits.clockSkewMsMax ? 0 : Math.max(0, -offsetMs);
-    return Math.max(0, Math.floor(timeUs / 1000) + 1 + lagMs - clock.wallMs());
+    return Math.max(0, (timeUs + 1 - clock.wallUs()) / 1000 + lagMs);
   }
 
   private whyLate(nodes: readonly NodeId[], stamp: Stamp): string {

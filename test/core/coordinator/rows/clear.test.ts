@@ -54,7 +54,7 @@ class Queue {
 
   /** The timestamp of a client's call that begins now, by a clock that is ahead by `aheadMs`. */
   stamped(aheadMs = 0): Partial<WriteRequest> {
-    const begunUs = Math.ceil((this.cluster.clock.wallMs() + aheadMs) * 1000);
+    const begunUs = this.cluster.clock.wallUs() + aheadMs * 1000;
     return { callStamp: callStampOf(begunUs, 1n, undefined, EMPTY_CONTEXT) };
   }
 
@@ -72,7 +72,7 @@ class Queue {
     for (let next: Uint8Array | undefined, isFirst = true; isFirst || next !== undefined; isFirst = false) {
       const bounds = isReverse ? { from: undefined, to: next } : { from: next, to: undefined };
       const page = this.cluster.range(at, { ...READING, ...bounds, isReverse, cellsMax: 2, level });
-      assert.ok(page.ok);
+      assert.ok(page.ok, page.ok ? "" : page.failure.detail);
       sorts += page.cells.map(({ sort }) => textOf(sort)).join("");
       next = page.next;
     }
@@ -185,9 +185,11 @@ test("a clear whose timestamp is ahead is survived by a client's put at ONE at a
   const distant = { ...ROW, sort: utf8("z"), op, context: EMPTY_CONTEXT, level: "ALL", ...queue.stamped(150) } as const;
   cluster.member("n1").write(distant, () => {});
   cluster.run(10);
+  const { depart } = cluster.network;
   loseMerges(cluster, "n3");
   queue.clear("n1");
   queue.put("n3", "a", "ONE", queue.stamped());
+  cluster.network.depart = depart;
   cluster.run(10_000);
   assert.equal(queue.sorts("n1", "ALL"), "a");
 });
