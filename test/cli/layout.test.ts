@@ -70,6 +70,8 @@ class InstantLog implements ClusterLogApi {
     done({ kind: this.enter(command, after, by) ? "done" : "stale" });
   };
 
+  reserve: ClusterLogApi["reserve"] = ({ bucket }, done) => this.collectReports(done, [bucket]);
+
   collectReports: ClusterLogApi["collectReports"] = (done, asked = []) => {
     const { step } = this.state.topology;
     const progress = { step, unreadyOld: 0, unreadyNew: 19, undropped: 1, highestBallotUs: 0, copiedBytes: MIB };

@@ -37,10 +37,12 @@ import {
   decodeTold,
   encodeResponse,
   encodeTold,
+  type ReportQuestion,
   type Told,
 } from "./questions.js";
 import { nodeOfVoter, type VoterChange, type VoterId } from "./raft-types.js";
 import type { StateRecord } from "./records.js";
+import { commandToGiveUp, type Reservation, Reservations } from "./reservations.js";
 import { type ClusterState, type Command, commandRefusal, type Decision, isLater, positionOf } from "./state.js";
 import { foundersOf, nextVoterChange } from "./voters.js";
 
@@ -65,6 +67,8 @@ export interface ClusterLogDeps {
   keepingCommand?(): Command | undefined;
   /** What this node holds of the buckets with these stored names. */
   holdings?(buckets: readonly string[]): ReadonlyMap<string, Holding>;
+  /** Whether this node keeps hints of the bucket with this stored name; undefined while it cannot tell. */
+  hasHints?(bucket: string): boolean | undefined;
   /** What this node tells operators about its store; see `ProgressReport.facts`. */
   facts(): string;
   onState(record: StateRecord): void;
@@ -93,8 +97,11 @@ const WAIT_ELECTION_TIMEOUTS = 4;
 const WAIT_MS_MIN = 7000;
 /** After this many election timeouts without a leader, a node asks its peers whether they have a later state. */
 const CATCH_UP_ELECTION_TIMEOUTS = 10;
+/** A creator waits for a silent node once. After this many such times, it has probably died. */
+const RESERVATION_SILENCES = 2;
 
 export class ClusterLog {
+  readonly reservations: Reservations;
   private readonly driver: RaftDriver;
   private readonly waiting = new Set<PendingCall>();
   /** The reads that wait for a majority to confirm this leader, by their ids. Ids rise, and are never used again. */
@@ -120,6 +127,7 @@ export class ClusterLog {
   constructor(private readonly deps: ClusterLogDeps) {
     const { world, self } = deps;
     this.conversionPhase = { step: deps.stored?.state.topology.conversion?.step, sinceMs: world.clock.nowMs() };
+    this.reservations = new Reservations(world, deps.stored?.state);
     this.driver = new RaftDriver(world, deps.stored, {
       self,
       nodes: () => this.nodes(),
@@ -177,6 +185,7 @@ export class ClusterLog {
     if (++this.ticks % TICKS_PER_HEARTBEAT === 0) {
       this.driver.step({ kind: "heartbeat", to: this.nodes() });
       this.noteFileBucket();
+      this.giveUpOldCreation();
       for (const [id, { untilMs }] of this.reads) if (nowMs > untilMs) this.reads.delete(id);
     }
     this.beginReads();
@@ -294,10 +303,7 @@ export class ClusterLog {
   onAsk({ body }: MessageOf<"log-ask">, reply: (reply: Reply) => void): void {
     const question = decode<ClusterLogQuestion>(body);
     const respond = (value: ClusterLogResponse) => reply({ kind: "log-answer", body: encodeResponse(value) });
-    if (question.kind === "report") {
-      const holdings = question.buckets && this.deps.holdings?.(question.buckets);
-      return respond({ report: { ...this.report(question.withFacts), holdings } });
-    }
+    if (question.kind === "report") return this.onReportAsked(question, (report) => respond({ report }));
     if (question.kind === "join") return respond({ state: this.state, first: this.deps.first });
     const id = ++this.lastReadId;
     const respondWithState = () => {
@@ -308,6 +314,22 @@ export class ClusterLog {
     const { world, limits } = this.deps;
     this.reads.set(id, { untilMs: world.clock.nowMs() + limits.peerSilenceMsMax, respond: respondWithState });
     this.beginReads();
+  }
+
+  private onReportAsked(question: ReportQuestion, respond: (report: ProgressReport) => void): void {
+    const { withFacts, buckets, reservation } = question;
+    const { deps } = this;
+    if (reservation === undefined)
+      return respond({ ...this.report(withFacts), holdings: buckets && deps.holdings?.(buckets) });
+
+    const { bucket } = reservation;
+    this.reservations.add(reservation, this.state, (isSafe) => {
+      const holding = deps.holdings?.([bucket]).get(bucket);
+      const hasHints = deps.hasHints?.(bucket);
+      const isCertain = isSafe && hasHints !== undefined && holding?.isCertain === true;
+      const holdings = holding && new Map([[bucket, { ...holding, isCertain, hasHints: hasHints === true }]]);
+      respond({ ...this.report(withFacts), holdings });
+    });
   }
 
   /** Raft drops a read until the leader has committed an entry of its term, and the asker would wait out its timeout. */
@@ -358,12 +380,21 @@ export class ClusterLog {
 
   /** Asks all nodes that are up, including this one, for their reports. Those that do not respond are left out. */
   collectReports(withFacts: boolean, done: (reports: ProgressReports) => void, buckets?: readonly string[]): void {
+    this.askAll({ kind: "report", withFacts, buckets }, done);
+  }
+
+  /** Collects the reports about one bucket, and has each node reserve it first. */
+  reserve(reservation: Reservation, done: (reports: ProgressReports) => void): void {
+    this.askAll({ kind: "report", withFacts: false, buckets: [reservation.bucket], reservation }, done);
+  }
+
+  private askAll(question: ReportQuestion, done: (reports: ProgressReports) => void): void {
     const { rpc, limits } = this.deps;
     const nodes = this.nodes();
     const reports = new Map<NodeId, ProgressReport>();
     let left = nodes.length;
     for (const node of nodes) {
-      ask(rpc, node, { kind: "report", withFacts, buckets }, limits.peerSilenceMsMax, (response) => {
+      ask(rpc, node, question, limits.peerSilenceMsMax, (response) => {
         if (response?.report !== undefined) reports.set(node, response.report);
         if (--left === 0) done(reports);
       });
@@ -433,6 +464,7 @@ export class ClusterLog {
     const step = record.state.topology.conversion?.step;
     if (step !== this.conversionPhase.step) this.conversionPhase = { step, sinceMs: this.deps.world.clock.nowMs() };
     this.deps.onState(record);
+    this.reservations.onState(record.state);
     this.nextPollMs = 0;
     this.attemptAll();
   }
@@ -530,6 +562,13 @@ export class ClusterLog {
     }
     const keeping = this.deps.keepingCommand?.();
     if (keeping !== undefined) this.tell(leader, { ...keeping, ...this.attribution(), after: state.revision });
+  }
+
+  private giveUpOldCreation(): void {
+    const { leader } = this;
+    const old = this.reservations.olderThan(RESERVATION_SILENCES * this.deps.limits.peerSilenceMsMax);
+    if (old === undefined || leader === undefined) return;
+    this.tell(leader, { ...commandToGiveUp(old), ...this.attribution(), after: old.revision });
   }
 
   /** The node to which leadership can be transferred: another voter that is up and has all entries. */

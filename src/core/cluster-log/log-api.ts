@@ -4,6 +4,7 @@
 import type { NodeId } from "../ports.js";
 import type { ProgressReports } from "./next-command.js";
 import type { VoterId } from "./raft-types.js";
+import type { Reservation } from "./reservations.js";
 import type { ClusterState, Command, HistoryEntry } from "./state.js";
 
 export type { HistoryEntry };
@@ -54,6 +55,8 @@ export interface ClusterLogApi {
    * these stored names. It needs no majority.
    */
   collectReports(done: (reports: ProgressReports) => void, buckets?: readonly string[]): void;
+  /** The same about one bucket, of which each node that replies stores nothing more until the revision has ended. */
+  reserve(reservation: Reservation, done: (reports: ProgressReports) => void): void;
   /** Makes a new log from the newest that survives. Refused while a majority of the voters responds. */
   recover(by: string, done: (outcome: ProposalOutcome) => void): void;
 }

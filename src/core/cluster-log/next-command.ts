@@ -42,6 +42,8 @@ export interface Holding {
   readonly stored: Definition | undefined;
   /** False if the node's partitions may have records of which it does not know. */
   readonly isCertain: boolean;
+  /** Set if the node keeps writes of the bucket for other nodes. It tells that only with a reservation. */
+  readonly hasHints?: boolean;
   /** The definition that the node's cluster file gives the bucket. */
   readonly inFile: Definition;
 }

@@ -9,15 +9,24 @@ import type { Rpc } from "../rpc/rpc.js";
 import type { Envelope } from "./driver.js";
 import { decode, encode } from "./encoding.js";
 import type { ProgressReport } from "./next-command.js";
+import type { Reservation } from "./reservations.js";
 import { fromReleasedSpelling, toReleasedSpelling } from "./spelling.js";
 import type { ClusterState, Decision, Position } from "./state.js";
 
 /** What a node sends without waiting for a response: a message of Raft, or a proposal for the leader. */
 export type Told = Envelope | Decision;
 
+/** Asks for the node's `ProgressReport`, with its holdings of `buckets`. */
+export interface ReportQuestion {
+  readonly kind: "report";
+  readonly withFacts: boolean;
+  readonly buckets?: readonly string[] | undefined;
+  /** The node makes this reservation first. The previous release ignores it. */
+  readonly reservation?: Reservation;
+}
+
 export type ClusterLogQuestion =
-  /** Asks for the node's `ProgressReport`, with its holdings of `buckets`. */
-  | { readonly kind: "report"; readonly withFacts: boolean; readonly buckets?: readonly string[] | undefined }
+  | ReportQuestion
   /**
    * Asks for a state later than `known`. For `state` the node responds with its own. For `read` the leader responds,
    * after a majority has confirmed that it still leads.

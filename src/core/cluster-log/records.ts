@@ -1,6 +1,7 @@
 /**
- * The two records of the cluster log on a node's disk. The state is one of the node's own records, so backups take it.
- * The votes and open entries lie in a space of their own, which backups leave out: a restored store must not vote.
+ * The records of the cluster log on a node's disk. The state is one of the node's own records, so backups take it.
+ * The votes, the open entries and the reservations lie in a space of their own, which backups leave out: a restored store
+ * must not vote.
  */
 
 import type { Storage, Write } from "../ports.js";
@@ -8,11 +9,14 @@ import { isUnusable } from "../replica/damage.js";
 import { ownKey, SPACE } from "../replica/storage-keys.js";
 import { decode, encode } from "./encoding.js";
 import type { PersistentState, VoterId } from "./raft-types.js";
+import type { Reservation } from "./reservations.js";
 import { fromReleasedSpelling, toReleasedSpelling } from "./spelling.js";
 import type { ClusterState, Decision } from "./state.js";
 
 const STATE_KEY = ownKey("cluster-state");
 const VOTER_KEY = Uint8Array.of(SPACE.log);
+/** The key between these two is that of server/removal.ts. */
+const RESERVATIONS_KEY = Uint8Array.of(SPACE.log, 2);
 
 export interface StateRecord {
   /** The latest state that this node knows to be committed. */
@@ -52,6 +56,14 @@ export function putStateRecord(record: StateRecord): Write {
 
 export function putVoterRecord(record: VoterRecord): Write {
   return { key: VOTER_KEY, value: encode(toReleasedSpelling(record)), mustSync: true };
+}
+
+export function readReservations(storage: Pick<Storage, "durable">): readonly Reservation[] {
+  return read(storage, RESERVATIONS_KEY) ?? [];
+}
+
+export function putReservations(reservations: readonly Reservation[]): Write {
+  return { key: RESERVATIONS_KEY, value: encode(reservations), mustSync: true };
 }
 
 function read<Value>(storage: Pick<Storage, "durable">, key: Uint8Array): Value | undefined {

@@ -97,6 +97,8 @@ interface BucketsDeps extends DisputeDeps {
   readonly notes: () => ReadonlyMap<string, StoredBucket>;
   /** Whether all records under a stored name are being moved to the shelf. */
   readonly isRetiring: (bucket: string) => boolean;
+  /** Whether a creation relies on this node's storing nothing under a stored name: see cluster-log/reservations.ts. */
+  readonly isReserved: (bucket: string) => boolean;
   /** Whether this store has had a state of the cluster log with a drop. */
   readonly hasHadDrops: () => boolean;
 }
@@ -112,6 +114,7 @@ export function bucketsOf(deps: BucketsDeps): Buckets {
   const latticeOf = latticesOf(config, settingsOf);
   const misconfiguration = (name: string) => live?.definitions.misconfigured.get(name);
   const bucketRefusal = (bucket: string) => {
+    if (deps.isReserved(bucket)) return `the bucket ${publicNameOf(bucket)} is being created`;
     if (isUnknownGeneration(ring.topology, bucket)) return `this node does not know the generation ${bucket}`;
     if (!isDropped(ring.topology, bucket)) return doubtAbout(deps, bucket);
     return isForgotten(ring.topology, bucket) ? justDroppedText(bucket) : undefined;

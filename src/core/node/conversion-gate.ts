@@ -1,6 +1,7 @@
 /**
  * Keeps plain writes from crossing the switch of a conversion (core/cluster-log/conversion.ts). It counts the running
  * writes of the bucket, refuses new ones during the pause, and after the switch refuses those that began before it.
+ * It also refuses the writes of a bucket that is being created (core/cluster-log/reservations.ts).
  *
  * The refusals have the kind `overloaded`, which tells the clients of all releases that the write only needs time.
  */
@@ -30,6 +31,7 @@ export class ConversionGate implements WriteGate {
     private readonly config: Pick<ClusterConfig, "buckets">,
     private readonly ring: Pick<Ring, "topology" | "onTopology">,
     private readonly clock: Clock,
+    private readonly isReserved: (bucket: string) => boolean,
   ) {
     this.follow();
     ring.onTopology(() => this.follow());
@@ -37,7 +39,7 @@ export class ConversionGate implements WriteGate {
 
   admit(request: WriteRequest, done: OnWritten): OnWritten | undefined {
     const { conversion } = this.ring.topology;
-    if (conversion === undefined && this.switches.size === 0) return done;
+    if (conversion === undefined && this.switches.size === 0 && !this.isReserved(request.bucket)) return done;
 
     const refusal = this.pauseRefusal(request.bucket) ?? this.lateWriteRefusal(request);
     if (refusal !== undefined) {
@@ -74,6 +76,7 @@ export class ConversionGate implements WriteGate {
   }
 
   private pauseRefusal(bucket: string): string | undefined {
+    if (this.isReserved(bucket)) return `the bucket ${publicNameOf(bucket)} is being created: send this write again`;
     if (!isPaused(this.ring.topology, bucket)) return undefined;
     const remedy = "send this one again; `murmur status` says why a pause lasts";
     return `the writes of the bucket ${publicNameOf(bucket)} are paused while it becomes agreed: ${remedy}`;

@@ -10,7 +10,6 @@ import { jitter, pick } from "../../util/seeded-random.js";
 import type { ClusterConfig } from "../config/cluster.js";
 import { whyNotConvertible } from "../config/converted-buckets.js";
 import type { Cancel, NodeId, World } from "../ports.js";
-import { bucketIn } from "../replica/storage-keys.js";
 import { publicNameOf } from "../ring/generations.js";
 import type { Ring } from "../ring/ring.js";
 import type { Conversion, Progress } from "../ring/topology.js";
@@ -98,16 +97,10 @@ export class ConversionWork {
     // The writes of the phase `prepare` never end, and need not.
     const hasWrites = work.conversion.phase !== "prepare" && deps.conversionGate.running > 0;
     if (this.hasOlderRequests || hasWrites) return "has requests to finish";
-    work.hasDeliveredHints ||= !this.hasHints(bucket);
+    work.hasDeliveredHints ||= deps.local.hints.hasBucket(bucket) === false;
     if (!work.hasDeliveredHints) return "has hints to deliver";
     const peers = this.unpulled(work);
     return peers.length === 0 ? undefined : `has yet to sync with ${peers.join(", ")}`;
-  }
-
-  private hasHints(bucket: string): boolean {
-    const { hints } = this.node.deps.local;
-    for (const { storageKey } of hints.walk()) if (bucketIn(storageKey) === bucket) return true;
-    return !hints.isLoaded;
   }
 
   private unpulled({ conversion, pulled }: Work): NodeId[] {

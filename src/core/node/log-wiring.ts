@@ -66,6 +66,7 @@ export function openLog(node: LoggedNode, options: NodeOptions): ClusterLog {
     fileBuckets: () => live.fileBuckets,
     keepingCommand: deps.buckets.keepingCommand,
     holdings: (buckets) => new Map(buckets.map((bucket) => [bucket, holdingOf(bucket)])),
+    hasHints: (bucket) => deps.local.hints.hasBucket(bucket),
   });
 }
 
@@ -102,6 +103,7 @@ export function apiOf(log: ClusterLog, turn: Turn): ClusterLogApi {
       turn.run(() => log.propose(command, revision, by, after(done), isWanted)),
     read: (done) => turn.run(() => log.read(after(done))),
     collectReports: (done, buckets) => turn.run(() => log.collectReports(true, after(done), buckets)),
+    reserve: (reservation, done) => turn.run(() => log.reserve(reservation, after(done))),
     recover: (by, done) => turn.run(() => log.recover(by, after(done))),
   };
 }

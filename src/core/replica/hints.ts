@@ -149,6 +149,12 @@ export class HintStore {
     }
   }
 
+  /** Whether any hint is of the bucket with this stored name; undefined while the hints are still being loaded. */
+  hasBucket(bucket: string): boolean | undefined {
+    if (this.walk().some(({ storageKey }) => bucketIn(storageKey) === bucket)) return true;
+    return this.isLoaded ? false : undefined;
+  }
+
   /** Removes a hint that its target has stored or will never accept, unless another write was merged into it since. */
   onDelivered(target: NodeId, { hint, record, isNewest }: SentHint): void {
     const index = this.indexOf(target);

@@ -4,19 +4,58 @@
 import { isDeepStrictEqual } from "node:util";
 import { Problem } from "../../api/problem.js";
 import { declarationOf } from "../../cluster-file/bucket-declaration.js";
-import { type Command, kindOfRecords } from "../../core/cluster-log/state.js";
+import type { ProposalOutcome } from "../../core/cluster-log/log-api.js";
+import type { ProgressReports } from "../../core/cluster-log/next-command.js";
+import { commandToGiveUp } from "../../core/cluster-log/reservations.js";
+import { type Command, commandRefusal, kindOfRecords } from "../../core/cluster-log/state.js";
 import { CHANGEABLE, changeableOf, settingText } from "../../core/config/bucket-overrides.js";
 import type { BucketConfig } from "../../core/config/cluster.js";
 import { asConverted, whyNotConvertible } from "../../core/config/converted-buckets.js";
 import { isMade } from "../../core/node/bucket-definitions.js";
-import { needsDefinition } from "../../core/ring/generations.js";
+import { needsDefinition, storedNameOf } from "../../core/ring/generations.js";
 import { replicationText } from "../../core/ring/ring.js";
 import { inDays } from "../../util/text.js";
 import type { Edge } from "../edge/edge.js";
 import { featuresIn } from "./altering.js";
 import { holderOf, unknownReplicas } from "./bucket-keys.js";
 import { type ClusterView, settingsOf } from "./cluster-view.js";
-import { conflict } from "./deciding.js";
+import { clusterLogOf, conflict } from "./deciding.js";
+
+/**
+ * Confirms a command of `creation`. If it would hide keys, the nodes are asked for those once more, and take no writes of
+ * the bucket from then until its creation (core/cluster-log/reservations.ts).
+ */
+export async function confirmed(
+  edge: Edge,
+  view: ClusterView,
+  command: Command | undefined,
+): Promise<Command | Problem | undefined> {
+  const { state } = view;
+  if (command?.kind !== "bucket" || commandRefusal(state, command) !== undefined) return command;
+  const { name, settings } = command;
+  if (command.isDisposable === undefined && haveSameRecords(settingsOf(view, name), settings)) return command;
+  const log = clusterLogOf({ edge });
+  if (log instanceof Problem) return log;
+
+  const reservation = {
+    bucket: storedNameOf(state.topology.drops, name),
+    logId: state.logId,
+    revision: state.revision,
+  };
+  const reports = await new Promise<ProgressReports>((resolve) => log.reserve(reservation, resolve));
+  const refusal = creation(edge, { ...view, reports }, name, settings);
+  if (!(refusal instanceof Problem)) return command;
+
+  const { kind } = await new Promise<ProposalOutcome>((resolve) =>
+    log.propose(commandToGiveUp(reservation), state.revision, view.self, resolve),
+  );
+  // After another change the command has no effect any more, and its caller decides again.
+  return kind === "stale" ? command : refusal;
+}
+
+function haveSameRecords(a: BucketConfig, b: BucketConfig): boolean {
+  return kindOfRecords(a) === kindOfRecords(b) && replicationText(a.replication) === replicationText(b.replication);
+}
 
 /**
  * The command that creates a bucket, or why it cannot be created. Returns undefined if it exists with these settings.
@@ -63,9 +102,8 @@ export function creation(
   }
   if (!isKnown) {
     const command = { kind: "bucket", name, settings } as const;
-    const keepsRecords = kindOfRecords(present) === kindOfRecords(settings) && was === wanted;
     // A dropped bucket has had no defaults, so its records would be those of a line that this node lacks.
-    return keepsRecords && (holder || !wasDropped) ? command : withoutKeys(view, command);
+    return haveSameRecords(present, settings) && (holder || !wasDropped) ? command : withoutKeys(view, command);
   }
   // A program that creates its buckets at each start must not fail because an operator has changed one since.
   const differing = differences(present, settings);

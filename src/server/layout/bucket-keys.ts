@@ -9,7 +9,7 @@ import type { ClusterView } from "./cluster-view.js";
 function keysAt(view: ClusterView, node: NodeId, name: string): "some" | "none" | "unknown" {
   const { drops } = view.state.topology;
   const holding = view.reports.get(node)?.holdings?.get(storedNameOf(drops, name));
-  if (holding?.stored !== undefined) return "some";
+  if (holding?.stored !== undefined || holding?.hasHints) return "some";
   return holding?.isCertain ? "none" : "unknown";
 }
 
@@ -18,7 +18,10 @@ export function holderOf(view: ClusterView, name: string): NodeId | undefined {
   return view.reports.keys().find((node) => keysAt(view, node, name) === "some");
 }
 
-/** Nodes of which one must tell before the bucket counts as empty; undefined if each partition has a replica that has. */
+/**
+ * Nodes that must tell before the bucket counts as empty: the replicas of a partition that have not, if they are a
+ * majority. They could have taken a write at `QUORUM`, or still take one.
+ */
 export function unknownReplicas(view: ClusterView, name: string): readonly NodeId[] | undefined {
   const { buckets, topology } = view.state;
   // A dropped name takes no writes until a command or a line brings it back.
@@ -26,7 +29,11 @@ export function unknownReplicas(view: ClusterView, name: string): readonly NodeI
 
   const known = new Set([...view.reports.keys()].filter((node) => keysAt(view, node, name) !== "unknown"));
   const placement = (buckets.get(name) ?? buckets.get(""))?.placement ?? 0;
-  return layoutForReads(topology).owners[placement]?.find((nodes) => !nodes.some((node) => known.has(node)));
+  for (const replicas of layoutForReads(topology).owners[placement] ?? []) {
+    const unknown = replicas.filter((node) => !known.has(node));
+    if (2 * unknown.length > replicas.length) return unknown;
+  }
+  return undefined;
 }
 
 export function mayExist(view: ClusterView, name: string): boolean {

@@ -3,6 +3,7 @@ import type { DirectedMutant } from "./mutant.js";
 
 const BUCKETS = "core/node/buckets.js";
 const DISPUTES = "core/node/bucket-disputes.js";
+const RESERVED = "core/cluster-log/reservations.test";
 const SEARCH = "sim/definitions/search.test";
 const SHELF = "core/repair/buckets/shelf.test";
 
@@ -21,6 +22,24 @@ function mutant(
 }
 
 export const DEFINITION_MUTANTS: readonly DirectedMutant[] = [
+  mutant(
+    "creation-reserves-nothing",
+    "writes go on between the question for keys and the creation, which hides them",
+    [RESERVED, "a put, and an agreed bucket"],
+    ["core/cluster-log/reservations.js", "this.held.length > 0 &&", "false &&"],
+  ),
+  mutant(
+    "restart-ends-a-reservation",
+    "a node takes writes after a restart, although their bucket's creation may still be made",
+    [RESERVED, "outlasts a restart"],
+    ["core/cluster-log/reservations.js", "readReservations(world.storage)", "[]"],
+  ),
+  mutant(
+    "one-replica-vouches-for-a-majority",
+    "a bucket counts as empty although a majority of some replicas has not said so",
+    [RESERVED, "could take a write without it"],
+    ["server/layout/bucket-keys.js", "2 * unknown.length > replicas.length", "unknown.length === replicas.length"],
+  ),
   mutant(
     "without-placement",
     "nodes compare the type of a bucket, but not its replication",
