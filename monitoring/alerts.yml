@@ -197,7 +197,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} does not write its archive'
-          description: '`murmur status` says why. The folder may be full, missing or hung: docs/point-in-time.md.'
+          description: '`murmur status` says why. The folder may be full, missing or hung, and a new one needs `murmur archive init`: docs/point-in-time.md.'
 
       - alert: MurmurArchiveNeedsBackup
         expr: murmur_archive_needs_backup > 0

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { execFile, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
@@ -139,9 +139,12 @@ test("Kubernetes: only a component requires a machine for each pod, so that runn
 test("the overlays give all nodes one volume, at the folder that their line for the cluster file names", () => {
   const folderIn = (path: string) => parse(/archive: \{.*\}/.exec(pageText(path))?.[0] ?? "").archive.folder;
   const folder = folderIn("deploy/docker/compose.archive.yaml");
-  const { services, volumes } = parse(pageText("deploy/docker/compose.archive.yaml"));
+  const { services: all, volumes } = parse(pageText("deploy/docker/compose.archive.yaml"));
+  const { "archive-init": _, ...services } = all;
+  const depends_on = { "archive-init": { condition: "service_completed_successfully" } };
   assert.deepEqual(Object.keys(services), Object.keys(parse(pageText("deploy/docker/compose.yaml")).services));
-  for (const service of Object.values(services)) assert.deepEqual(service, { volumes: [`archive:${folder}`] });
+  for (const service of Object.values(services))
+    assert.deepEqual(service, { volumes: [`archive:${folder}`], depends_on });
   assert.deepEqual(Object.keys(volumes), ["archive"]);
   assert.match(pageText("deploy/docker/Dockerfile"), new RegExp(`^RUN mkdir .*--mode=1777 .*${folder}$`, "m"));
 
@@ -152,6 +155,38 @@ test("the overlays give all nodes one volume, at the folder that their line for 
   assert.deepEqual(pod.containers, [{ name: "murmur", volumeMounts: [{ name: "archive", mountPath: folder }] }]);
   assert.deepEqual(pod.volumes, [{ name: "archive", persistentVolumeClaim: { claimName: claim.metadata.name } }]);
   assert.deepEqual(claim.spec.accessModes, ["ReadWriteMany"]);
+});
+
+test("the overlays create the archive of a new cluster, and leave that of a cluster with data alone", async () => {
+  const service = parse(pageText("deploy/docker/compose.archive.yaml")).services["archive-init"];
+  const { n1 } = parse(pageText("deploy/docker/compose.yaml"), { merge: true }).services;
+  assert.deepEqual([service.image, service.user], [n1.image, n1.user]);
+  assert.deepEqual(service.volumes, [...n1.volumes, "archive:/backup/archive"]);
+
+  const [{ patch }] = parse(pageText("deploy/kubernetes/archive/kustomization.yaml")).patches;
+  const [container] = parse(patch).spec.template.spec.initContainers;
+  const mounts = container.volumeMounts.map(({ mountPath }: { mountPath: string }) => mountPath);
+  assert.deepEqual(mounts, ["/data", "/etc/murmur", "/backup/archive"]);
+
+  for (const words of [service.command.split(" "), container.args] as string[][]) {
+    const folder = temporaryFolder();
+    const [file, data, archive] = ["cluster.yaml", "data", "archive"].map((name) => join(folder, name)) as [
+      string,
+      string,
+      string,
+    ];
+    writeFileSync(
+      file,
+      "cluster: shop\nnodes: [{ id: n1, host: 127.0.0.1, http: 1, peer: 2 }]\narchive: { folder: archive }",
+    );
+    const run = async () => (await murmur(words.with(words.indexOf("/data"), data), "", { MURMUR_CONFIG: file })).code;
+    assert.deepEqual([await run(), readdirSync(archive)], [0, [".murmur-archive"]]);
+
+    rmSync(archive, { recursive: true });
+    mkdirSync(join(data, "n1"), { recursive: true });
+    writeFileSync(join(data, "n1", "store.db"), "");
+    assert.deepEqual([await run(), existsSync(archive)], [0, false]);
+  }
 });
 
 test("the unit of systemd comes after the archive's volume, and starts without it", () => {

@@ -103,6 +103,11 @@ export class ProcessCluster {
     writeFileSync(file, `${settings}nodes:\n${nodes.join("\n")}\n`);
   }
 
+  async initArchive(): Promise<void> {
+    const { code, err } = await this.command(["archive", "init"]);
+    if (code !== 0) throw new Error(err);
+  }
+
   dataOf(id: string): string {
     return this.node(id).folder;
   }

@@ -6,6 +6,7 @@ import { markRecord } from "../../src/backup/archive/files.js";
 import { fold } from "../../src/backup/archive/fold.js";
 import { ArchiveFolder } from "../../src/backup/archive/folder.js";
 import { Reach } from "../../src/backup/archive/reach.js";
+import { createRoot } from "../../src/backup/archive/root.js";
 import { ARCHIVE_STEP_MS } from "../../src/core/config/archive.js";
 import { encodeStorageKey, orderedToken, ownRecord } from "../../src/core/replica/storage-keys.js";
 import { NO_BYTES, utf8 } from "../../src/util/bytes.js";
@@ -18,11 +19,11 @@ const RUN = "0-00000000";
 export function foldSeconds(records: number, valueAt: (count: number) => string): Promise<number> {
   return closingAfter(async (keep) => {
     const { path: root } = keep(temporaryFolder());
+    createRoot(root);
     const folder = new ArchiveFolder({
       root,
       nodeFolder: join(root, "n1"),
       dataDir: root,
-      mayCreate: true,
       diskReserveBytes: 0,
     });
     for (let number = 0; number < FILES; number++) {

@@ -4,6 +4,7 @@
  */
 import { copyFileSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { createRoot } from "../../src/backup/archive/root.js";
 import { writeStore } from "../../src/machine/storage/open.js";
 import { keyName } from "../../src/testing/load/plan.js";
 import type { ClusterOptions, TestCluster } from "../../src/testing/start-cluster.js";
@@ -30,7 +31,10 @@ export async function filledCluster(
     mkdirSync(folder, { recursive: true });
     copyFileSync(store, join(folder, "store.db"));
   }
-  if (options.archive !== undefined) rmSync(options.archive.folder, { recursive: true, force: true });
+  if (options.archive !== undefined) {
+    rmSync(options.archive.folder, { recursive: true, force: true });
+    createRoot(options.archive.folder);
+  }
   await cluster.start();
   return cluster;
 }

@@ -425,7 +425,7 @@ const dynamodb = section("a map such as { standIn: true }", {
 
 const archive = section("a map such as { folder: /backup/archive, keep: 7d }", {
   folder: text("the path of a folder").describe(
-    "The directory to which each node writes its changes every ten seconds, for point-in-time recovery. See docs/point-in-time.md. Default: none: no archive.",
+    "The directory to which each node writes its changes every ten seconds, for point-in-time recovery. `murmur archive init` creates it. See docs/point-in-time.md. Default: none: no archive.",
   ),
   keep: duration("a duration such as 36h or 7d")
     .optional()

@@ -8,6 +8,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { performance } from "node:perf_hooks";
+import { createRoot } from "../backup/archive/root.js";
 import { defaultReplication } from "../cluster-file/rules.js";
 import type { NodeConfig } from "../core/config/cluster.js";
 import type { NodeId } from "../core/ports.js";
@@ -101,6 +102,7 @@ export class TestCluster implements AsyncDisposable {
     const { nodes = NODES, log = () => {}, deadlineMs: _, distanceMs = 0, tokens: roles, ...settings } = options;
     const written = roles === undefined ? undefined : writeTokens(folder, roles);
     const { file, config } = writeClusterFile(folder, nodeOptions(nodes), ports, settings, written?.file);
+    if (config.archive !== undefined) createRoot(config.archive.folder);
     const { [OWN_TOKEN]: token, ...tokens } = written?.tokens ?? {};
     this.tokens = tokens;
     this.file = file;

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { existsSync } from "node:fs";
+import { existsSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { after, afterEach, before, test } from "node:test";
@@ -134,4 +134,20 @@ test("the nodes stop by themselves when murmur up is killed, also one that the p
     async () => ready.filter(({ pid }) => isAlive(pid)),
     (alive) => alive.length === 0,
   );
+});
+
+test("the archive is created for a new cluster, and not for one that has data", async (context) => {
+  cluster.writeFile(cluster.file, { lines: ["archive: { folder: ./archive }"] });
+  context.after(() => cluster.writeFile(cluster.file, {}));
+  const [archive, data] = [join(cluster.folder, "archive"), join(cluster.folder, "archived")];
+  const first = await up("--data", data);
+  await eventually(() => cluster.ids.every((id) => existsSync(join(archive, "test", id))));
+  first.running.process.kill("SIGTERM");
+  await first.running.ended;
+
+  rmSync(archive, { recursive: true });
+  await up("--data", data);
+  const status = async () => (await cluster.command(["status"])).out.replace(/\s+/g, " ");
+  await eventually(status, (text) => /n1, n2 and n3 is not written.*murmur archive init/.test(text));
+  assert.ok(!existsSync(archive));
 });

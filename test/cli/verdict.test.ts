@@ -41,7 +41,7 @@ const hints = { hints: [{ node: "n2", hints: 600 }] };
 test("each trouble has a level, a sentence that names the node, and a command", () => {
   const cases: readonly (readonly [Verdict, Verdict["level"], RegExp, string?])[] = [
     [verdict({ n1: ending(22, 61) }), "ok", /^All is well: all 4 nodes are up and ready\.$/],
-    [archived({ failure: "its folder is missing" }), "warning", /n2 is not written.* mount its/, "mkdir -p shop/n2"],
+    [archived({ failure: "its folder is missing" }), "warning", /n2 is not written.* mount its/, "murmur archive init"],
     [paused(true), "warning", /^The writes of the bucket users are paused/, "murmur log"],
     [paused(false), "error", /is known at n1: mend the links .* start a majority/, "murmur log recover"],
     [archived({ needsBackup: true }), "warning", /n2 is new or had a gap/, "murmur backup DIR"],
@@ -52,7 +52,7 @@ test("each trouble has a level, a sentence that names the node, and a command", 
       "murmur backup --list",
     ],
     [archived({ ownBackups: { bytes: 1, problem: "no room" } }), "warning", /n2 .*\(no room\)/, "murmur backup --list"],
-    [archived({ failure: "its folder is missing" }), "warning", /restart a container/, "mkdir -p shop/n2"],
+    [archived({ failure: "its folder is missing" }), "warning", /restart a container/, "murmur archive init"],
     [
       verdict({ n2: { slowDisk: { state: "slow", syncMs: 510 } } }),
       "warning",

@@ -48,6 +48,8 @@ async function upgradeAndGoBack(context: TestContext, release: Release, hasOwnBa
     deadlineMs: COMMAND_MS_MAX,
   });
   context.after(() => cluster.stop());
+  // The earlier release creates the archive itself, and this one must go on without `murmur archive init`.
+  rmSync(join(dirname(cluster.file), "archive"), { recursive: true });
   // A client and a node work together only if they are at most one release apart.
   const { MurmurClient: OldClient } = await moduleOf<{ MurmurClient: typeof MurmurClient }>(release, "client.js");
   const clientOf = (Client: typeof MurmurClient) => {

@@ -58,6 +58,7 @@ async function write(keys: number): Promise<void> {
 }
 
 test("a node starts and serves while the volume is frozen", { skip }, async () => {
+  await cluster.initArchive();
   execFileSync("fsfreeze", ["--freeze", volume]);
   await cluster.start("n1");
   await write(1);

@@ -84,6 +84,7 @@ const status = async () => (await cluster.command(["status"])).out.replace(/\s+/
 let firstMs: number;
 
 test("a cut has the writes before it and none after it, also across an orderly restart", async () => {
+  await cluster.initArchive();
   await cluster.startAll();
   assert.match(await status(), /archive of n1, n2 and n3 is new/);
   await command("backup", backups);

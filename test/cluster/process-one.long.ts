@@ -15,6 +15,7 @@ test("a node that is process 1 ends although its archive hangs", {
 }, async (context) => {
   const cluster = await ProcessCluster.create({ nodes: 1, lines: ["archive: { folder: ./archive }"] });
   context.after(() => cluster.close());
+  await cluster.initArchive();
   const command = [process.execPath, MAIN_FILE, "node", "n1", "--config", cluster.file];
   const node = spawn("unshare", [...AS_PROCESS_ONE, ...command], { cwd: cluster.folder, stdio: "ignore" });
   context.after(() => node.kill("SIGKILL"));

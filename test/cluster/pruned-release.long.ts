@@ -4,6 +4,7 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { createRoot } from "../../src/backup/archive/root.js";
 import { start, temporaryFolder } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
 import { statusAt } from "../failing-disks.js";
@@ -20,6 +21,7 @@ test("writes, the archive and the node's own backups go on", {
     symlinkSync(join(shared, name), join(release, name));
   }
   cluster.writeFile(join(release, "cluster.yaml"), { lines: ["archive: { folder: archive }"] });
+  createRoot(join(shared, "archive"));
   // With this note the node waits four seconds before its first backup.
   mkdirSync(join(shared, "data/n1"));
   writeFileSync(join(shared, "data/n1/backup-attempts.txt"), "3");

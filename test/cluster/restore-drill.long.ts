@@ -21,6 +21,7 @@ const orders: string[] = [];
 
 before(async () => {
   shop.writeFile(shop.file, PRODUCTION);
+  await shop.initArchive();
   await shop.startAll();
   await done(shop, "add visits home 1");
   await done(shop, "set add tags home new");

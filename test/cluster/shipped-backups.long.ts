@@ -88,7 +88,7 @@ test("the timers of a cluster from `murmur init --hosts` make backups with whole
   assert.match((await restore()).stderr, /half a transaction.*nothing was changed: --at /s);
 });
 
-test("a node with a new disk waits for the archive's volume, and a new cluster needs no marker", async (context) => {
+test("a new cluster waits for murmur archive init, and a node with a new disk for the archive's volume", async (context) => {
   const lines = ["durability: os", "archive: { folder: ./archive }"];
   const cluster = await ProcessCluster.create({ nodes: 2, partitions: 8, lines });
   context.after(() => cluster.close());
@@ -96,6 +96,10 @@ test("a node with a new disk waits for the archive's volume, and a new cluster n
   const failureOfN2 = async () =>
     JSON.parse(String((await cluster.call("GET", "n2", "/v1/cluster")).body)).archive.failure;
   await cluster.startAll();
+  await eventually(failureOfN2, (failure) => failure === "its folder is missing");
+  assert.match((await cluster.command(["status"])).out.replace(/\s+/g, " "), /run `?murmur archive init/);
+  assert.ok(!existsSync(archive));
+  await cluster.initArchive();
   await eventually(() => ["n1", "n2"].every((id) => existsSync(join(archive, "test", id, "backups"))));
 
   await cluster.kill("n2");

@@ -1,8 +1,10 @@
 /** The tests that watch-mode.long.ts runs in watch mode. */
+
 import assert from "node:assert/strict";
 import { resolve } from "node:path";
 import { test } from "node:test";
 import type { ClusterStatus } from "../../src/api/reports/reports.js";
+import { createRoot } from "../../src/backup/archive/root.js";
 import { MurmurClient } from "../../src/client/client.js";
 import { eventually } from "../eventually.js";
 import { startOneNode } from "../one-node.js";
@@ -21,6 +23,7 @@ async function useTestCluster(): Promise<void> {
 
 /** A node's own backup passes through most kinds of threads, and through a child process. */
 async function useEmbeddedNode(): Promise<void> {
+  createRoot(resolve("archive"));
   const node = await startOneNode(`archive: { folder: ${JSON.stringify(resolve("archive"))}, keep: 7d }`);
   await node.db.bucket("orders").put("17", "tea");
   const archive = async () => ((await (await fetch(`${node.url}/v1/cluster`)).json()) as ClusterStatus).archive;

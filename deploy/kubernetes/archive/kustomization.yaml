@@ -11,6 +11,21 @@ patches:
       spec:
         template:
           spec:
+            # Nodes do not create the archive. This does, unless the pod has data: then an empty volume may be a wrong one.
+            initContainers:
+              - name: archive-init
+                image: murmurdb
+                args: [archive, init, --if-new, --data, /data]
+                securityContext:
+                  allowPrivilegeEscalation: false
+                  readOnlyRootFilesystem: true
+                  capabilities: { drop: [ALL] }
+                resources:
+                  requests: { cpu: 250m, memory: 512Mi }
+                volumeMounts:
+                  - { name: data, mountPath: /data, readOnly: true }
+                  - { name: settings, mountPath: /etc/murmur, readOnly: true }
+                  - { name: archive, mountPath: /backup/archive }
             containers:
               - name: murmur
                 volumeMounts:

@@ -2,31 +2,28 @@
  * Writes and deletes the files of one node's archive. All calls are synchronous, and run in a thread of their own: a hung
  * mount must not occupy the pool of threads that syncs the store.
  *
- * The node's folder tells a volume that is away from one that was replaced. A node creates it only once. If it is absent
- * later, the path may be an empty mount point, so the changes wait until it is back, or until an operator creates it.
- *
- * A new or restored disk remembers no folder. So the nodes put a marker into the archive's root, and such a disk creates
- * its folder only beside that marker, unless the whole cluster is new.
+ * If the node's folder is absent, the path may be an empty mount point. So the node creates its folder only beside the
+ * marker of the archive's root (root.ts), and the changes wait until one of the two is there.
  */
 
-import { existsSync, lstatSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, lstatSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import type { ArchiveRoom } from "../../api/reports/reports.js";
 import { FOLDER_MISSING, lastCutMs } from "../../core/config/archive.js";
+import { errorCode } from "../../machine/storage/errors.js";
 import { realDirectory, syncDirectory, syncFile } from "../../machine/storage/files.js";
 import { messageOf } from "../../util/text.js";
 import { backupNotesIn, neededSince } from "./backup-notes.js";
 import { type ArchiveFile, encodeFile, exists, type Header, pathOf, runsIn } from "./files.js";
 import { checkRoom } from "./room.js";
 import { planRoom } from "./room-plan.js";
+import { hasMarker } from "./root.js";
 import { type Base, OwnBackups, type OwnBackupsReport, removeUnfinished, USABLE_AFTER_MS } from "./series.js";
 
 export interface FolderOptions {
   readonly root: string;
   readonly nodeFolder: string;
   readonly dataDir: string;
-  /** Whether the node has run on this store without an archive. This counts only if the data folder has no note of one. */
-  readonly mayCreate: boolean;
   readonly diskReserveBytes: number;
   /** Whether the node has been told not to back itself up. The series that it has made before then keep no files. */
   readonly ignoresOwnBackups?: boolean;
@@ -35,8 +32,6 @@ export interface FolderOptions {
 /** A request without a header writes no file. */
 export interface WriteRequest {
   readonly header?: Header;
-  /** Whether the cluster was founded after this process began, so that it cannot have had an archive before. */
-  readonly isClusterNew?: boolean | undefined;
   readonly changes?: Uint8Array;
   /** If this is set, the files and backups that no time since then needs are deleted first. */
   readonly keepSinceMs?: number | undefined;
@@ -63,14 +58,8 @@ export interface WriteResponse {
 
 type Place = Pick<FolderOptions, "root" | "nodeFolder">;
 
-/** This file in the data folder has the path of the node's folder in the archive, once that exists. */
-const FOLDER_NOTE = "archive-folder.txt";
-/** This file in the archive's root shows that the volume is mounted. */
-const MARKER = ".murmur-archive";
-
 export class ArchiveFolder {
   private last: ArchiveFile | undefined;
-  private hasHadFolder = false;
   /** The paths without symbolic links, when the folder was last found under its given name. */
   private realPlace: Place | undefined;
   private options: FolderOptions;
@@ -93,11 +82,11 @@ export class ArchiveFolder {
   }
 
   private writeInPlace(request: WriteRequest): WriteResponse {
-    const { header, changes = new Uint8Array(), keepSinceMs, inspect, isClusterNew } = request;
+    const { header, changes = new Uint8Array(), keepSinceMs, inspect } = request;
     const { nodeFolder, diskReserveBytes } = this.options;
     let found: WriteResponse = {};
     try {
-      this.openFolder(isClusterNew);
+      this.openFolder();
       if (inspect !== undefined) found = this.inspect(inspect);
       if (header !== undefined) {
         if (!this.continuesRun(header)) return { error: "its last file is gone or replaced", isBreak: true };
@@ -111,45 +100,30 @@ export class ArchiveFolder {
     }
   }
 
-  /** Throws unless the node's folder is there, or may be created: at a first start, or after a change of `folder`. */
-  private openFolder(isClusterNew = false): void {
-    const { root, nodeFolder, dataDir, mayCreate } = this.options;
-    const note = join(dataDir, FOLDER_NOTE);
-    const noted = this.hasHadFolder ? nodeFolder : exists(note) ? readFileSync(note, "utf8") : undefined;
-    if (!exists(nodeFolder)) {
-      const isFirstUse = noted ? noted !== nodeFolder : mayCreate || isClusterNew || exists(join(root, MARKER));
-      if (!isFirstUse) throw new Error(FOLDER_MISSING);
-      mkdirSync(nodeFolder, { recursive: true, mode: 0o700 });
-      for (const parent of [dirname(nodeFolder), root]) syncDirectory(parent);
-    }
+  /** Throws unless the node's folder is there, or may be created. */
+  private openFolder(): void {
+    const { root, nodeFolder } = this.options;
+    if (exists(nodeFolder)) return;
+    if (!hasMarker(root)) throw new Error(FOLDER_MISSING);
 
-    this.hasHadFolder = true;
-    if (noted === nodeFolder) return;
-    try {
-      writeFileSync(`${note}.new`, nodeFolder);
-      syncFile(`${note}.new`);
-      renameSync(`${note}.new`, note);
-    } catch {
-      // The disk of the store may be full, and the archive can go on without the note.
+    // A recursive call would create the root too, if the volume has gone away just now.
+    for (const folder of [dirname(nodeFolder), nodeFolder]) {
+      try {
+        mkdirSync(folder, { mode: 0o700 });
+      } catch (error) {
+        if (errorCode(error) !== "EEXIST") throw error;
+      }
+      syncDirectory(dirname(folder));
     }
   }
 
   private inspect({ run, isFirst, keepMs }: Inspection): WriteResponse {
     const { nodeFolder } = this.options;
-    this.keepMarker();
     // The node starts no copy before it has this response.
     if (isFirst) removeUnfinished(nodeFolder);
     const own = new OwnBackups(nodeFolder, basename(nodeFolder));
     const runs = runsIn(nodeFolder);
     return { ownBackups: own.report(run, runs), room: planRoom({ ...this.options, keepMs }, runs, own) };
-  }
-
-  private keepMarker(): void {
-    try {
-      writeFileSync(join(this.options.root, MARKER), "", { flag: "wx" });
-    } catch {
-      // It is there already, or only the node's own folder may be written. An operator then creates the folders.
-    }
   }
 
   private continuesRun({ run, number }: Header): boolean {

@@ -3,7 +3,6 @@
  */
 
 import type { ArchiveStatus } from "../../api/reports/reports.js";
-import { foundedAtMs } from "../../core/cluster-log/founding.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Node } from "../../core/node/node.js";
 import type { Cancel, NodeId, World } from "../../core/ports.js";
@@ -27,9 +26,6 @@ interface NodeArchiveDeps extends Pick<World, "clock" | "meter" | "log"> {
   serving(): Node | undefined;
 }
 
-/** The clock of a cluster's founder may be behind this node's by so much. */
-const CLOCK_ERROR_MS = 1000;
-
 export class NodeArchive {
   private readonly recorder: Recorder | undefined;
   private readonly selfBackup: SelfBackup | undefined;
@@ -43,9 +39,7 @@ export class NodeArchive {
 
     const clockCondition = () => serving()?.clockCondition();
     const standing = () => standingOf(serving());
-    const startedMs = deps.clock.wallMs();
-    const isClusterNew = () => wasFoundedSince(serving(), startedMs - CLOCK_ERROR_MS);
-    const recorder = new Recorder({ ...deps, archive, clockCondition, standing, isClusterNew });
+    const recorder = new Recorder({ ...deps, archive, clockCondition, standing });
     this.recorder = recorder;
     if (!archive.hasOwnBackups) return;
 
@@ -85,12 +79,6 @@ export class NodeArchive {
   close(onClosed: () => void): void {
     (this.recorder ?? this.deps.storage).close(onClosed);
   }
-}
-
-/** A cluster is founded when all its members are up, so none of them can have started later. */
-function wasFoundedSince(node: Node | undefined, sinceMs: number): boolean | undefined {
-  const state = node?.clusterLog?.state;
-  return state && (foundedAtMs(state) ?? 0) >= sinceMs;
 }
 
 function standingOf(node: Node | undefined) {

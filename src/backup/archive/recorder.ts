@@ -11,8 +11,6 @@ import { ARCHIVE_STEP_MS, type ArchiveConfig, FOLDER_MISSING, nextCutMs } from "
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Cancel, NodeId, World, Write } from "../../core/ports.js";
 import { storedTokens } from "../../core/replica/access-tokens/token-table.js";
-import { unlessUnusable } from "../../core/replica/damage.js";
-import { readClockRecord } from "../../core/replica/hybrid-clock.js";
 import type { Layout } from "../../core/ring/layout.js";
 import type { SqliteStorage } from "../../machine/storage/storage.js";
 import { bytesToMapKey } from "../../util/bytes.js";
@@ -42,8 +40,6 @@ interface RecorderDeps extends Pick<World, "clock" | "meter" | "log"> {
   readonly storage: SqliteStorage;
   /** The last file of a run that this process may continue. */
   readonly last: ArchiveFile | undefined;
-  /** See `WriteRequest.isClusterNew`. It is undefined until the node has the cluster log. */
-  isClusterNew(): boolean | undefined;
   /** See `Node.clockCondition`. It is undefined while the node starts. */
   clockCondition(): { readonly skewMs: number; readonly isWrong: boolean } | undefined;
   /** The layout by which the node serves reads, and whether it has all its partitions. It is undefined while it starts. */
@@ -107,7 +103,6 @@ export class Recorder {
       root: archive.folder,
       nodeFolder: nodeFolderOf(config, archive, id),
       dataDir,
-      mayCreate: hasRunWithoutArchive(storage),
       diskReserveBytes: config.limits.diskReserveBytes,
       ignoresOwnBackups: !archive.hasOwnBackups,
     });
@@ -307,14 +302,8 @@ export class Recorder {
     if (file === undefined && inspect === undefined) return;
 
     const keepSinceMs = isPruneDue ? clock.wallMs() - archive.keepMs : undefined;
-    const isClusterNew = this.deps.isClusterNew();
     this.isWriting = true;
-    this.writer.write({ ...file, keepSinceMs, inspect, isClusterNew }, (response) => {
-      if (response.error === FOLDER_MISSING && isClusterNew === undefined) {
-        // The node may yet turn out to be one that creates the folder. The next tick tries again.
-        this.isWriting = false;
-        return;
-      }
+    this.writer.write({ ...file, keepSinceMs, inspect }, (response) => {
       if (response.ownBackups !== undefined && wanted === inspections.wanted) {
         inspections.done = wanted;
         this.ownBackups = response.ownBackups;
@@ -329,8 +318,10 @@ export class Recorder {
   private onWritten(file: QueuedFile | undefined, { error, isBreak }: WriteResponse): void {
     const { log, archive } = this.deps;
     if (error !== this.writeError) {
+      const remedy =
+        error === FOLDER_MISSING ? "; mount its volume, and if that is new, run `murmur archive init`" : "";
       if (error === undefined) log.info("the archive is written again");
-      else log.warn(`the archive cannot be written: ${error}`, { folder: archive.folder });
+      else log.warn(`the archive cannot be written: ${error}${remedy}`, { folder: archive.folder });
     }
     this.isWriting = false;
     this.writeError = error;
@@ -346,13 +337,6 @@ export class Recorder {
       this.endRun(error);
     }
   }
-}
-
-/** A new or restored store has no record of its clock, and a copied store has that of other files. */
-function hasRunWithoutArchive(storage: SqliteStorage): boolean {
-  const identity = storage.identity();
-  const clock = unlessUnusable(() => readClockRecord(storage), undefined);
-  return clock !== undefined && (clock.identity ?? identity) === identity && markIn(storage, identity) === undefined;
 }
 
 function replicaSetsOf({ version, owners }: Layout): ReplicaSets {

@@ -11,6 +11,7 @@ import { OtherCluster } from "../connection/expected-cluster.js";
 import { CommandFailure, EXIT, type ExitCode, onStopSignals } from "../exit.js";
 import { commandLine, paint, print, printJson, say, shown, table, type WordedOptions } from "../output/terminal.js";
 import { openPlayground, playgroundPort } from "../playground/open.js";
+import { initArchiveOfNewCluster } from "../stores/archive-init.js";
 import { keepDataReadable } from "./default-cluster.js";
 import { endsCluster } from "./hangup.js";
 import { NodeProcess } from "./node-process.js";
@@ -39,6 +40,7 @@ export async function up(options: UpOptions): Promise<ExitCode> {
   const config = loadConfig(path);
   const { data, json } = options;
   const port = playgroundPort(options, config);
+  initArchiveOfNewCluster(config, data);
   const argv = path === undefined ? [] : ["--config", path];
   if (data !== undefined) argv.push("--data", data);
   if (json) argv.push("--json");

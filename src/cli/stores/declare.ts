@@ -1,6 +1,6 @@
 /**
- * Declares the commands that work on the stores of this machine: `murmur backup`, `buckets`,
- * `restore` and `upgrade-store`.
+ * Declares the commands that work on the stores of this machine: `murmur backup`, `archive init`,
+ * `buckets`, `restore` and `upgrade-store`.
  */
 import type { Command } from "commander";
 import {
@@ -40,6 +40,7 @@ export function addStoreCommands(program: Command, onExit: OnExit): void {
       if (options.list) onExit((await import("./backup-list.js")).listBackups(dir, nodes, options));
       else onExit(await (await import("./backup.js")).backup(dir, nodes, options));
     });
+  addArchiveCommand(program, onExit);
   declare(
     program,
     "buckets",
@@ -78,4 +79,19 @@ export function addStoreCommands(program: Command, onExit: OnExit): void {
     .addOption(DATA())
     .addOption(JSON_OUT())
     .action(async (nodes, options) => onExit((await import("./upgrade-store.js")).upgradeStores(nodes, options)));
+}
+
+function addArchiveCommand(program: Command, onExit: OnExit): void {
+  const archive = declare(program, "archive", "set up the archive for restores to a point in time", [
+    "murmur archive init",
+  ]).helpCommand(false);
+  declare(archive, "init", "create the archive's directory on its mounted volume, so that the nodes write there", [
+    "murmur archive init",
+    "murmur archive init --if-new --data /data",
+  ])
+    .option("--if-new", "for start scripts: do nothing if a node has data on this machine, or if there is no archive")
+    .addOption(CONFIG())
+    .addOption(DATA())
+    .addOption(JSON_OUT())
+    .action(async (options) => onExit((await import("./archive-init.js")).initArchive(options)));
 }

@@ -50,11 +50,6 @@ export function isFirstLog(logId: string): boolean {
   return Number(logId.slice(0, DIGITS)) === 1;
 }
 
-/** When a cluster was founded, by its founder's clock. It is undefined if the log has been recovered since. */
-export function foundedAtMs({ logId }: ClusterState): number | undefined {
-  return isFirstLog(logId) ? Number.MAX_SAFE_INTEGER - Number(logId.split("-")[1]) : undefined;
-}
-
 /**
  * What tells a cluster from others of its name: a hash of the name of its first log. The names of later logs end with
  * that hash, so it outlasts recoveries and restores, and needs no field that earlier releases lack.

@@ -425,7 +425,7 @@ function archivesOf(reports: Reports): Finding[] {
     const ids = reports.flatMap(({ self, archive }) => (archive?.failure === failure ? self : []));
     const remedy =
       failure === FOLDER_MISSING
-        ? `mount its volume again, and restart a container that does not see the mount; if the volume was replaced, accept the new one with \`mkdir -p ${nodeFoldersOf(reports, ids)}\` in the archive's folder, as the user of the nodes`
+        ? "mount its volume, and restart a container that does not see the mount; if the archive or its volume is new, run `murmur archive init` on that host, as the user of the nodes"
         : "correct that, and see with `murmur backup --list` which times can be restored";
     return finding("warning", "archive", ids, `The archive of ${named(ids)} is not written (${failure}): ${remedy}`);
   });

@@ -224,7 +224,7 @@ test("changes wait for a missing or full folder, and an emptied one needs a back
 
 test("a file is not written into the last free room of a disk", () => {
   const root = temporaryFolder();
-  const folder = new ArchiveFolder({ root, nodeFolder: root, dataDir: root, mayCreate: false, diskReserveBytes: 0 });
+  const folder = new ArchiveFolder({ root, nodeFolder: root, dataDir: root, diskReserveBytes: 0 });
   const header = { run: "1-00000000", number: 0, endMs: 1, skewMs: 0, revokedIds: [] };
   const changes = { length: (fileSystemOf(root)?.freeBytes ?? 0) - MIB } as Uint8Array;
   assert.match(folder.write({ header, changes }).error ?? "", /its disk has less than .* free/);

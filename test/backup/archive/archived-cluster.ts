@@ -7,6 +7,7 @@ import { markIn, pathOf, runsIn } from "../../../src/backup/archive/files.js";
 import { ArchiveFolder } from "../../../src/backup/archive/folder.js";
 import { backUp, type CopyOrder } from "../../../src/backup/archive/own-copy.js";
 import { Recorder } from "../../../src/backup/archive/recorder.js";
+import { createRoot } from "../../../src/backup/archive/root.js";
 import { seriesIn } from "../../../src/backup/archive/series.js";
 import { lastFileBeforeStop } from "../../../src/backup/archive/stop-note.js";
 import { copyChanges, withBackup } from "../../../src/backup/backup-entries.js";
@@ -48,7 +49,6 @@ export class ArchivedNode {
   isUp = false;
   isHung = false;
   isReady = true;
-  isClusterNew: boolean | undefined = true;
   condition = { skewMs: 0, isWrong: false };
   /** The writes that wait for a hung folder. */
   readonly blocked: (() => void)[] = [];
@@ -84,7 +84,6 @@ export class ArchivedNode {
       storage,
       clock,
       last,
-      isClusterNew: () => this.isClusterNew,
       clockCondition: () => this.condition,
       standing: () => ({ layout: this.cluster.layout, isReady: this.isReady }),
     };
@@ -169,6 +168,7 @@ export class ArchivedCluster {
     );
     this.config = loadConfig(this.file);
     this.archive = this.config.archive as ArchiveConfig;
+    createRoot(this.archive.folder);
     this.layout = changeLayout(undefined, layoutSpecOf(this.config)) as Layout;
     this.nodes = [new ArchivedNode(this, "n1"), new ArchivedNode(this, "n2"), new ArchivedNode(this, "n3")];
   }

@@ -4,6 +4,7 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, symli
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { ArchiveFolder } from "../../../src/backup/archive/folder.js";
+import { createRoot } from "../../../src/backup/archive/root.js";
 import { backupsIn } from "../../../src/backup/backup-folder.js";
 import { murmur, temporaryFolder } from "../../cli/harness.js";
 import { ArchivedCluster, timeAt } from "./archived-cluster.js";
@@ -193,20 +194,33 @@ test("an empty mount point and an unreadable volume make changes wait, also afte
   assert.deepEqual([failures(), cluster.periods(), await cluster.values(40)], [new Set([undefined]), "20-80", "a=1"]);
 });
 
-test("a node creates its folder only at its first start with that folder", () => {
-  const [dataDir, top] = [temporaryFolder(), temporaryFolder()];
-  const errorAt = (name: string, mayCreate: boolean) => {
-    const root = join(top, name);
-    const options = { root, nodeFolder: join(root, "shop", "n1"), dataDir, mayCreate, diskReserveBytes: 0 };
-    const { error } = new ArchiveFolder(options).write({});
-    rmSync(root, { recursive: true, force: true });
-    return error;
-  };
-  assert.equal(errorAt("first", false), "its folder is missing", "a store of 0.6.0 has had an archive, but no note");
-  assert.equal(errorAt("first", true), undefined);
-  assert.equal(errorAt("first", true), "its folder is missing");
-  assert.equal(errorAt("second", false), undefined);
-  assert.equal(errorAt("second", false), "its folder is missing");
+test("a node creates neither the root nor its marker, and its own folder only beside the marker", () => {
+  const top = temporaryFolder();
+  const root = join(top, "volume", "archive");
+  const options = { root, nodeFolder: join(root, "shop", "n1"), dataDir: temporaryFolder(), diskReserveBytes: 0 };
+  const folder = new ArchiveFolder(options);
+  const error = () => folder.write({ inspect: { run: undefined, isFirst: true, keepMs: 1000 } }).error;
+  assert.deepEqual([error(), readdirSync(top)], ["its folder is missing", []]);
+  mkdirSync(root, { recursive: true });
+  assert.deepEqual([error(), readdirSync(root)], ["its folder is missing", []]);
+  createRoot(root);
+  assert.deepEqual([error(), readdirSync(join(root, "shop"))], [undefined, ["n1"]]);
+
+  rmSync(join(root, ".murmur-archive"));
+  assert.deepEqual([error(), readdirSync(root)], [undefined, ["shop"]], "an earlier release may have left no marker");
+});
+
+test("a replaced volume is used after murmur archive init, without a restart", async (context) => {
+  const cluster = await started(context);
+  const failures = () => new Set(cluster.nodes.map(({ recorder }) => recorder?.status().failure));
+  rmSync(cluster.archive.folder, { recursive: true });
+  await cluster.runTo(50);
+  assert.deepEqual(failures(), new Set(["its folder is missing"]));
+
+  assert.equal((await murmur(["archive", "init", "--config", cluster.file])).code, 0);
+  await cluster.runTo(80);
+  assert.deepEqual(failures(), new Set([undefined]));
+  assert.ok(cluster.nodes.every((node) => node.files().length > 0));
 });
 
 test("a new disk in an old cluster writes nothing beneath a mount point, and begins when the volume is back", async (context) => {
@@ -218,11 +232,7 @@ test("a new disk in an old cluster writes nothing beneath a mount point, and beg
   renameSync(folder, `${folder}.away`);
   mkdirSync(folder);
 
-  node.isClusterNew = undefined;
   node.start();
-  await cluster.runTo(25);
-  assert.equal(node.recorder?.status().failure, undefined, "a node of a new cluster waits for the founding");
-  node.isClusterNew = false;
   await cluster.runTo(30);
   await node.stop();
   node.start();

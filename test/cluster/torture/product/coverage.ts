@@ -92,7 +92,7 @@ export const COVERAGE = {
     excused: {
       "it sends the same request as a command that is drawn": "map add, map edit, resolve",
       "it runs other commands, or works on nodes and keys of its own": "shell, bench, lesson, simulate",
-      "it writes the files of a cluster that does not run yet": "init, certs",
+      "it writes the files of a cluster that does not run yet": "init, certs, archive init",
       "the torture starts and stops the nodes itself, to give them proxies and wrong clocks":
         "up, node, drain, start, stop",
       "it changes only stores of releases before 0.2.0; cluster/upgrade/ tests it": "upgrade-store",

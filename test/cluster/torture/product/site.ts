@@ -1,8 +1,10 @@
 /** What the parts of an episode share: the cluster, the buckets with their models, the history, and the held requests. */
+
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
+import { createRoot } from "../../../../src/backup/archive/root.js";
 import { MurmurError } from "../../../../src/client/client.js";
 import { pick, type Random } from "../../../../src/util/seeded-random.js";
 import { CLOCK_SKEW_MS_MAX, type TorturedCluster } from "../cluster.js";
@@ -57,6 +59,7 @@ export class Site {
   ) {
     this.isArchiving = script.hasArchive === true && (!script.isMixed || script.backedUpBy === "both");
     this.past = new Past(this);
+    if (script.hasArchive) createRoot(this.past.archiveFolder);
     const hasWrongClock = script.steps.some(({ kind }) => kind === "clock");
     const slackMs = CLOCK_SKEW_MS_MAX + (hasWrongClock ? CLOCK_OFFSET_MS_MAX : 0);
     for (const name of [...Object.keys(script.declared), ...Object.keys(script.created), TABLE]) {
