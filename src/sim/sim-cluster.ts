@@ -70,6 +70,8 @@ export interface SimClusterOptions {
   readonly clock?: (index: number) => ClockError;
   /** What a node knows of the settings of its peers. By default all have the same. */
   readonly peerSettings?: (node: NodeId) => PeerSettings | undefined;
+  /** Whether a node has told its peers that it runs this release. By default all have. */
+  readonly isUpgraded?: (node: NodeId) => boolean;
   /** Called with each log line of a node. */
   readonly onLog?: (node: NodeId, sentence: string) => void;
   /** Called when a node has stored a committed state of the cluster log. */
@@ -167,7 +169,7 @@ export class SimCluster {
       self: id,
       newCluster,
       peerSettings,
-      peerVersions: { isUpgraded: () => true, refusePreviousRelease() {} },
+      peerVersions: { isUpgraded: this.options.isUpgraded ?? (() => true), refusePreviousRelease() {} },
       hasLog,
       cacheBounds,
       onState: ({ state }) => this.options.onState?.(id, state),

@@ -10,7 +10,7 @@ import { hash128 } from "../../util/hash.js";
 import { DEFAULT_HEDGE } from "../config/cluster.js";
 import type { Level } from "../config/limits.js";
 import { isEmptyContext } from "../crdt/causal-context.js";
-import { BODY_BYTES, type ChangeId, type Op, type OpRefusal } from "../crdt/operation.js";
+import { BODY_BYTES, type ChangeId, expiryOf, NEVER_MS, type Op, type OpRefusal } from "../crdt/operation.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { NodeId } from "../ports.js";
 import { ResponseAges } from "../replica/entry-age.js";
@@ -30,11 +30,14 @@ import { planFor, quorumOf, type ReplicaNode, ranked, readLevelBefore } from "./
 import { readState } from "./read.js";
 import type { ReplicaCalls } from "./replica-calls.js";
 import { withLast } from "./replica-lag.js";
-import type { FailureKind, MergedState, WriteRequest } from "./requests.js";
+import { type FailureKind, type MergedState, opsOf, type ReadRequest, type WriteRequest } from "./requests.js";
 
 interface UpdateHost {
-  /** Called when a replica has made the change, and stored it. */
-  onUpdated(replica: NodeId, updated: Updated): void;
+  /**
+   * Called when a replica has made the change, and stored it. With `mayHaveMissed`, the change must follow all that a
+   * majority holds, and has not read that (unseen-changes.ts).
+   */
+  onUpdated(replica: NodeId, updated: Updated, mayHaveMissed: boolean): void;
   /** Called with the state that a quorum has, for the write of a register, which the coordinator can make itself. */
   onRead(found: MergedState): void;
   /** Called when a replica has just responded, and was of no help. */
@@ -58,7 +61,7 @@ type Reason = Exclude<UpdateResult["status"], Updated["status"] | "refused"> | R
  * Some changes need more than one replica's state: a delete covers all that was acknowledged, not only what one replica
  * knows. For these a quorum is read first (read.ts), and the merged state is sent along. The same is done if the
  * replica has no copy of the record (`OtherReplicas`), or refuses the change or is unsure of its expiry because of a state
- * that may be stale.
+ * that may be stale. Any other change of a counter, set or map learns from the replies to its write what it has missed.
  */
 export class UpdatePath {
   /** Replicas that were asked, and may have made the change. */
@@ -66,6 +69,7 @@ export class UpdatePath {
   private isUpdated = false;
   /** What a quorum had before the change, if it was read. */
   private found: MergedState | undefined;
+  private hasReadAll = false;
   private readonly candidates: NodeId[];
   /** Why each replica did not make the change. */
   private readonly reasons = new Map<NodeId, Reason>();
@@ -103,8 +107,7 @@ export class UpdatePath {
 
   /** The operations of all changes that share this write. */
   private get ops(): readonly Op[] {
-    const { op, further } = this.request;
-    return further === undefined ? [op] : [op, ...further.map((change) => change.op)];
+    return opsOf(this.request);
   }
 
   private get readLevel(): Level {
@@ -130,13 +133,20 @@ export class UpdatePath {
     const known = follows && { state: follows.encoded(), createdAtUs: follows.createdAtUs };
     const change = { storageKey: this.storageKey, op, context, id, known, hasRead: false };
     const lattice = this.deps.latticeOf(bucket);
-    if (id !== undefined || this.readsFirst(lattice)) {
-      if (found === undefined) this.readFirst(lattice, change);
-      else this.askWith(lattice, change, found);
-    } else this.askNext(change);
+    if (found !== undefined) this.askWith(lattice, change, found);
+    else if (id !== undefined || this.readsFirst(lattice)) this.readFirst(lattice, change);
+    else this.askNext(change);
+  }
+
+  /** Whether the change must follow all that a majority holds. */
+  private get followsMajority(): boolean {
+    const { kind } = this.request.op;
+    return (kind === "add" || kind === "edit-set" || kind === "edit-map") && this.needsMajority;
   }
 
   private readsFirst(lattice: AnyLattice): boolean {
+    // Replicas of the previous release do not say what they hold beyond a write.
+    if (!this.deps.clusterVersion.has(13) && this.followsMajority) return true;
     if (!this.ops.some((op) => lattice.readsFirst(op, this.request.context))) return false;
     // Siblings stay deletable without a majority. Such a delete removes what its one replica has.
     return lattice.name !== "siblings" || this.needsMajority;
@@ -148,8 +158,7 @@ export class UpdatePath {
     const isOptional = op.kind === "edit-redis" && WITHOUT_MAJORITY.includes(level);
     const timeoutMs = this.calls.remainingMs * (isOptional ? OPTIONAL_READ_SHARE : 1);
     const read = { bucket, key, sort, level: this.readLevel, timeoutMs, hedge: DEFAULT_HEDGE, readRepair: false };
-    const known = follows && { states: [{ state: follows.state, isReady: true }], readAtUs: follows.createdAtUs };
-    readState(this.deps, known === undefined ? read : { ...read, known }, (found) => {
+    readState(this.deps, follows === undefined ? read : { ...read, known: knownOf(follows) }, (found) => {
       if (this.calls.isFinished) return;
       if (found.ok) this.askWith(lattice, change, found);
       else if (isOptional) this.askNext(change);
@@ -163,6 +172,7 @@ export class UpdatePath {
    */
   private askWith(lattice: AnyLattice, change: KeyChange, found: MergedState): void {
     if (lattice.blind) return this.host.onRead(found);
+    if (this.followsPermanentValue(lattice, found.state)) return this.readAll(lattice, change);
     this.found = found;
     const { state, createdAtUs } = found;
     let remaining = state;
@@ -175,6 +185,26 @@ export class UpdatePath {
     this.askNext({ ...change, known, hasRead: true });
   }
 
+  /** Whether the change would give an expiry to a key that some replica may still take for permanent. */
+  private followsPermanentValue(lattice: AnyLattice, state: unknown): boolean {
+    const createsExpiring = (op: Op) => op.kind !== "touch" && (expiryOf(op)?.atMs ?? NEVER_MS) !== NEVER_MS;
+    if (this.hasReadAll || !this.ops.some(createsExpiring)) return false;
+    return lattice.lives?.wasPermanent?.(state, this.deps.hybridClock.nowMs()) === true && this.needsMajority;
+  }
+
+  /** Has all replicas store the delete of a permanent value, before the key gets an expiry (core/crdt/lives/permanence.ts). */
+  private readAll(lattice: AnyLattice, change: KeyChange): void {
+    const { bucket, key, sort, follows } = this.request;
+    const timeoutMs = this.calls.remainingMs * READ_OF_ALL_SHARE;
+    const read = { bucket, key, sort, level: "ALL", timeoutMs, hedge: DEFAULT_HEDGE, readRepair: true } as const;
+    this.hasReadAll = true;
+    readState(this.deps, { ...read, known: knownOf(follows) }, (found) => {
+      if (this.calls.isFinished) return;
+      if (found.ok) this.askWith(lattice, change, found);
+      else this.host.onNotUpdated("unavailable", `${WAS_PERMANENT} (${found.failure.detail})`);
+    });
+  }
+
   /** Reads the other replicas for one that lacks the record, so that it can make the change on their merged state. */
   private readOtherReplicas(replica: NodeId, change: KeyChange): void {
     const { deps, request, storageKey, calls } = this;
@@ -183,7 +213,13 @@ export class UpdatePath {
     const needed = this.needsMajority ? quorumOf(among.length) - (among.length - others.length) : 0;
     const read = { lattice: deps.latticeOf(request.bucket), storageKey, others, needed, follows: request.follows };
     new OtherReplicas(deps, read, calls, {
-      onRead: (known) => this.askOne(replica, { ...change, known, hasRead: true }),
+      onRead: (known, state) => {
+        if (this.followsPermanentValue(read.lattice, state)) {
+          this.candidates.unshift(replica);
+          return this.readAll(read.lattice, change);
+        }
+        this.askOne(replica, { ...change, known, hasRead: true });
+      },
       onUncounted: (other) => this.host.onUncounted(other),
       onUnread: (kind, detail) => this.host.onNotUpdated(kind, `${replica} ${detail}`),
     }).begin();
@@ -198,9 +234,9 @@ export class UpdatePath {
   private askOne(replica: NodeId, change: KeyChange): void {
     // The replica has gone down while the key was read. Asking it in vain would leave the outcome unknown.
     if (!this.deps.isAlive(replica) && !this.deps.isDraining?.(replica)) return this.askNext(change);
-    const { further } = this.request;
+    const { raise, further = raise && [] } = this.request;
     this.undecided.add(replica);
-    this.calls.ask(replica, "first", { kind: "update", changes: [change], further }, (reply) =>
+    this.calls.ask(replica, "first", { kind: "update", changes: [change], further, untilUs: raise?.untilUs }, (reply) =>
       this.onReply(replica, change, reply),
     );
     if (this.isRepeatable) this.calls.after(this.deps.limits.updateRetryAfterMs, () => this.onSilence(replica, change));
@@ -236,7 +272,7 @@ export class UpdatePath {
     const result = reply.kind === "update-reply" ? reply.results[0] : undefined;
     if (result?.status === "updated" || result?.status === "answered") {
       this.isUpdated = true;
-      return this.host.onUpdated(replica, result);
+      return this.host.onUpdated(replica, result, !change.hasRead && this.followsMajority);
     }
     this.undecided.delete(replica);
     if (result?.status === "absent" && !change.hasRead) return this.readOtherReplicas(replica, change);
@@ -305,11 +341,15 @@ export class UpdatePath {
 const WITHOUT_MAJORITY: readonly Level[] = ["ANY", "ONE", "LOCAL_ONE", 1];
 /** A read that a change can do without gets this share of its time. */
 const OPTIONAL_READ_SHARE = 0.25;
+/** A read of all replicas gets this share, so that the refusal which names the silent one reaches the client. */
+const READ_OF_ALL_SHARE = 0.75;
 /** A key's first change waits for this share of `firstUpdateReadMs` for a replica that lags. */
 const LAGGING_READ_SHARE = 0.1;
 
 /** The replicas that may make a change, in the order in which they are asked. */
-function candidatesFor(deps: CoordinatorDeps, { op, level }: WriteRequest, replicas: readonly ReplicaNode[]): NodeId[] {
+function candidatesFor(deps: CoordinatorDeps, request: WriteRequest, replicas: readonly ReplicaNode[]): NodeId[] {
+  const { op, level, raise } = request;
+  if (raise !== undefined) return [raise.replica];
   const { replicaLag, ring } = deps;
   const here = hereOf(deps);
   const isRedis = op.kind === "edit-redis";
@@ -335,6 +375,14 @@ function replicasForRedis(deps: CoordinatorDeps, replicas: readonly ReplicaNode[
   return replicas.filter(({ node }) => deps.isConnected(node)).sort((a, b) => distance(a) - distance(b));
 }
 
+/** What a read must include, because the write's session has seen it. */
+function knownOf(follows: WriteRequest["follows"]): ReadRequest["known"] {
+  return follows && { states: [{ state: follows.state, isReady: true }], readAtUs: follows.createdAtUs };
+}
+
+const WAS_PERMANENT =
+  "this key was permanent until its delete, and a replica that has missed that delete could make it permanent again: create it with an expiry when all its replicas are up, or use another key";
+
 const OUTDATED =
   "a counter has changed since this context was read, and its older increments cannot be separated from the newer ones: to take away exactly what you have read, subtract it by adding its negative, with an Idempotency-Key; a repeat without a context also removes the increments that you have not read";
 
@@ -352,7 +400,7 @@ interface OtherReplicasRequest {
 
 interface OtherReplicasHost extends Pick<UpdateHost, "onUncounted"> {
   /** Called with the merged state of the other replicas, or with undefined if none of them has the record. */
-  onRead(known: KeyChange["known"]): void;
+  onRead(known: KeyChange["known"], state: unknown): void;
   onUnread(kind: FailureKind, detail: string): void;
 }
 
@@ -435,7 +483,7 @@ class OtherReplicas {
     const isLast = this.awaited.size === 0;
     if (!(isLast || (isEnough && !this.isWorthWaiting))) return;
     this.isDone = true;
-    if (isEnough) this.host.onRead(this.known());
+    if (isEnough) this.host.onRead(this.known(), this.state);
     else this.host.onUnread(this.isBusy ? "overloaded" : "unavailable", this.shortfall());
   }
 

@@ -193,6 +193,8 @@ export const MAP = "m";
 export const PENDING = "d";
 /** The kinds that have dots. A field of these kinds can also be removed at a replica that does not have it yet. */
 export const KINDS_OF_DOTS = [PENDING, MAP, REGISTER, SET];
+/** A name may have a stored field of each of these kinds. They ascend. */
+export const ALL_KINDS = [COUNTER, ...KINDS_OF_DOTS];
 
 /** The most maps within maps, which bounds the depth of parsers. */
 export const MAP_DEPTH_MAX = 32;

@@ -47,6 +47,8 @@ export class Reachability {
   private readonly outstanding = new Set<Path>();
   /** Peers that are down, in the order of their last ping. */
   private readonly down = new Set<Path>();
+  /** When the last outage of a link, or pause of this process, has ended. */
+  private outOfTouchMs = NEVER_MS;
 
   constructor(
     private readonly world: World,
@@ -88,6 +90,11 @@ export class Reachability {
     return this.paths.get(node)?.isUp === true;
   }
 
+  /** For how long this node has been running with working links to all its peers, so that it got what they sent. */
+  get inTouchMs(): number {
+    return this.down.size > 0 ? 0 : this.world.clock.nowMs() - this.outOfTouchMs;
+  }
+
   /** Whether the link to a peer keeps breaking. Only reports depend on that: requests use the link whenever it is up. */
   isFlapping(node: NodeId): boolean {
     return this.paths.get(node)?.breaks.isFlapping(this.world.clock.nowMs()) === true;
@@ -122,6 +129,7 @@ export class Reachability {
   /** This process was stopped for `pausedMs`. That time does not count as silence of the peers. */
   onPaused(pausedMs: number): void {
     const nowMs = this.world.clock.nowMs();
+    this.outOfTouchMs = nowMs;
     // Responses that were read since then have their right time, which must not move into the future.
     for (const path of this.paths.values()) {
       path.ackedMs = Math.min(nowMs, path.ackedMs + pausedMs);
@@ -154,6 +162,7 @@ export class Reachability {
   /** A lost connection is back. That may have been too quick for the peer to count as down, but frames were lost. */
   onReconnected(node: NodeId): void {
     const path = this.paths.get(node);
+    this.outOfTouchMs = this.world.clock.nowMs();
     if (path !== undefined) this.noteBreak(path);
   }
 
@@ -218,6 +227,7 @@ export class Reachability {
   private markUp(path: Path): void {
     if (path.isUp) return;
     path.isUp = true;
+    this.outOfTouchMs = this.world.clock.nowMs();
     this.down.delete(path);
     this.world.log.info(`${path.node} is up`);
     this.host.onUp(path.node);

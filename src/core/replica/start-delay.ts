@@ -3,8 +3,9 @@
  *
  * Its hybrid clock resumes above the stored bound, which is up to `stampBoundStepMs` ahead of the time (hybrid-clock.ts).
  * Until that time has come, a write through this node would beat a later one at a replica that has missed it. A register
- * is stamped again in that case, and merged keys of Redis are read first. The fields of a map have neither remedy, so a
- * cluster with maps lets the bound pass. The node stays down meanwhile, so that no request waits for it.
+ * is stamped again in that case, and merged keys of Redis are read first. The fields of a map are raised, but only at
+ * levels that need a majority, so a cluster with maps lets the bound pass. The node stays down meanwhile, so that no
+ * request waits for it.
  *
  * A node that knows of no bucket of maps yet does not wait.
  */

@@ -190,6 +190,12 @@ const READS_AND_WRITES: Metrics = {
   murmur_updates_repeated_total: counter(
     "Changes with an Idempotency-Key that were sent to another replica, because the first did not answer.",
   ),
+  murmur_updates_merged_total: counter(
+    "Changes of a counter, set or map whose result needed a merge, because a replica held changes that they had not seen.",
+  ),
+  murmur_fields_raised_total: counter(
+    "Writes of a map whose plain fields got a higher timestamp, because an earlier value had one from a clock that is ahead.",
+  ),
   murmur_writes_repeated_total: counter(
     "Puts and deletes of registers that their client has repeated or hedged, or must follow with a second round.",
   ),

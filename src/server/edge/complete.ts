@@ -9,7 +9,7 @@ export type Complete<Request, LeftOut extends keyof Request = never> = Request &
 
 /** The node fills these fields for itself, so no client can ask for them. */
 type SetByCore =
-  "restarts" | "known" | "isRescue" | "found" | "follows" | "further" | "arrival" | "sender" | "followers";
+  "restarts" | "known" | "isRescue" | "found" | "raise" | "follows" | "further" | "arrival" | "sender" | "followers";
 
 /** budgeted-reads.ts adds these fields to every read. */
 export type SetByBudget = "allowance" | "checkedAtVersion";

@@ -26,8 +26,6 @@ export interface Row {
   readonly missed: Calls;
   /** The calls whose effect and result must be those of a single node. */
   readonly current: Calls;
-  /** The calls that have the right effect, but return "the value at one replica" (docs/guarantees.md). */
-  readonly staleResult?: Calls;
   /** Reads the effect. */
   readonly read: Call;
 }
@@ -116,8 +114,7 @@ const COUNTER: Row = {
   settings: { type: "counter" },
   shared: add(100),
   missed: { add: add(10), "idempotent add": idempotent(add(10)), delete: remove },
-  current: { ...OF_ALL_TYPES, "idempotent add": idempotent(add(1)) },
-  staleResult: { add: add(1) },
+  current: { ...OF_ALL_TYPES, add: add(1), "idempotent add": idempotent(add(1)) },
   read: get,
 };
 
@@ -128,10 +125,11 @@ const SET: Row = {
   current: {
     ...OF_ALL_TYPES,
     has: ({ bucket, key, options }) => bucket.has(key, ["shared", "missed"], options),
+    add: editSet({ add: ["shared"] }),
     "idempotent add": idempotent(editSet({ add: ["shared"] })),
+    "remove with a context": withContext(editSet({ remove: ["shared"] })),
     remove: editSet({ remove: ["shared", "missed"] }),
   },
-  staleResult: { add: editSet({ add: ["shared"] }) },
   read: get,
 };
 
@@ -144,12 +142,12 @@ const MAP: Row = {
   current: {
     ...OF_ALL_TYPES,
     field: ({ bucket, key, options }) => bucket.field(key, "inner", options),
+    edit: editAllKinds("last", 1),
     "idempotent edit": idempotent(editAllKinds("last", 1)),
     remove: removeFields,
     "remove within": editMap({ sets: { tags: { remove: ["missed"] } }, maps: { inner: { remove: ["count"] } } }),
     "another kind for a field": editMap({ counters: { text: 1 } }),
   },
-  staleResult: { edit: editAllKinds("last", 1) },
   read: get,
 };
 

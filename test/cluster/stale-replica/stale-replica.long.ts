@@ -20,7 +20,6 @@ interface Sequence {
   readonly row: Row;
   readonly missed: Call;
   readonly call: Call;
-  readonly mayBeStale: boolean;
   key: string;
 }
 
@@ -35,15 +34,16 @@ const IGNORED = new Set(["context", "version", "replicas", "repaired", "siblings
 
 const sequences = Object.entries(MATRIX).flatMap(([bucket, row]) =>
   Object.entries(row.missed).flatMap(([missedName, missed]) =>
-    Object.entries({ ...row.current, ...row.staleResult }).map(([name, call]): Sequence => {
+    Object.entries(row.current).map(([name, call]): Sequence => {
       const title = `${name} after ${missedName}`;
-      return { title, bucket, row, missed, call, mayBeStale: !(name in row.current), key: `${bucket}:${title}.` };
+      return { title, bucket, row, missed, call, key: `${bucket}:${title}.` };
     }),
   ),
 );
 
 let stale: Outcomes;
 let single: Outcomes;
+let metricsOfStale: string;
 
 before(async () => {
   stale = await withCluster(3, async (cluster) => {
@@ -52,7 +52,9 @@ before(async () => {
     // Both sides keep a quorum with n2.
     await cluster.partition(["n1"], ["n3"]);
     for (const id of ["n1", "n3"]) await eventually(() => seesNodeDown(cluster, id));
-    return missAndCall(cluster, "n3");
+    const outcomes = await missAndCall(cluster, "n3");
+    metricsOfStale = await (await fetch(`${cluster.node("n3").url}/metrics`)).text();
+    return outcomes;
   });
   single = await withCluster(1, async (cluster) => {
     await callAll(cluster, "n1", ({ row }) => row.shared);
@@ -65,14 +67,14 @@ for (const bucket of Object.keys(MATRIX)) {
     const own = sequences.filter((sequence) => sequence.bucket === bucket);
     const linesOf = ({ results, effects }: Outcomes) => [
       ...own.map((each) => `${each.title} leaves ${effects.get(each)}`),
-      ...own.filter(({ mayBeStale }) => !mayBeStale).map((each) => `${each.title} returns ${results.get(each)}`),
+      ...own.map((each) => `${each.title} returns ${results.get(each)}`),
     ];
     assert.deepEqual(linesOf(stale), linesOf(single));
   });
 }
 
-test("the replica was stale indeed, as the results of plain changes show", () => {
-  assert.ok(sequences.some((each) => each.mayBeStale && stale.results.get(each) !== single.results.get(each)));
+test("the replica was stale indeed, as its merged changes show", () => {
+  assert.match(metricsOfStale, /^murmur_updates_merged_total\S* [1-9]/m);
 });
 
 async function withCluster(nodes: number, use: (cluster: TestCluster) => Promise<Outcomes>): Promise<Outcomes> {

@@ -20,6 +20,7 @@ import type { Stamp } from "../stamp.js";
 import { aliasOf, isInHistory } from "./aliases.js";
 import { actorsIn, hasValueIn, type InnerLattice, type Present, presentAt } from "./lifetimes.js";
 import { Expiring, expiringOf, type Life, partsOf, unite, type WithLives } from "./lives-state.js";
+import { mutateLasting } from "./permanence.js";
 import { surplusAmong } from "./surplus.js";
 
 /** The deadlines of one sliding `ttl` arrive out of order by less than this. */
@@ -60,7 +61,9 @@ export class LifeChange<Inner> {
     const { deadlineMs } = this.present;
     if (kind === "touch" || kind === "delete") return kind === "touch";
     if (deadlineMs === 0) return true;
-    return deadlineMs !== NEVER_MS && (this.expiry?.atMs ?? 0) + SLIDING_SLACK_MS < deadlineMs;
+    // A permanent key ignores the bucket's `ttl`, but one that has been deleted would get it.
+    if (deadlineMs === NEVER_MS) return this.expiry?.isDefault === true && this.expiry.atMs !== NEVER_MS;
+    return (this.expiry?.atMs ?? 0) + SLIDING_SLACK_MS < deadlineMs;
   }
 
   refusal(limits: GrowthLimits): OpRefusal | undefined {
@@ -135,7 +138,9 @@ export class LifeChange<Inner> {
     const isUnseen = hasContext && isEmptyContext(context);
     if (isUnseen && !isTarget) return part;
     const op = isUnseen ? (withoutRemovals(own) ?? own) : own;
-    return inner.mutate(part, { ...change, op, stamp, context, id: isTarget ? change.id : undefined });
+    const ofPart = { ...change, op, stamp, context, id: isTarget ? change.id : undefined };
+    // Only the changes of a life have an alias.
+    return stamp === change.stamp ? mutateLasting(inner, part, ofPart) : inner.mutate(part, ofPart);
   }
 
   /**

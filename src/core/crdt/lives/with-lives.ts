@@ -18,7 +18,8 @@
  * is the one exception from associativity, and the replicas still converge.
  *
  * lives-state.ts has the state, lifetimes.ts what it shows, and life-change.ts its changes. aliases.ts says why lives
- * add up, and ids-in-lives.ts how a change counts once in all of them.
+ * add up, ids-in-lives.ts how a change counts once in all of them, and permanence.ts when a life may follow a permanent
+ * value.
  */
 import { type Context, contextOfDot, lastStampOf } from "../causal-context.js";
 import { isWholeWhenPruned } from "../dot-store.js";
@@ -39,6 +40,7 @@ import {
   mergeWithLives,
   type WithLives,
 } from "./lives-state.js";
+import { deleteAsMade, mutateLasting, wasPermanent } from "./permanence.js";
 
 /** `contextOf` gives the context of all changes in a state, for a lattice whose `seenIn` has only some of them. */
 export function withLives<Inner>(
@@ -88,11 +90,13 @@ function changeMethods<Inner>(
         ? inner.refusal(state, change, limits)
         : new LifeChange(inner, state, change).refusal(limits),
     mutate: (state, change) =>
-      isPlain(state, change) ? inner.mutate(state, change) : new LifeChange(inner, state, change).after,
+      isPlain(state, change) ? mutateLasting(inner, state, change) : new LifeChange(inner, state, change).after,
     seenBy: (after, change) => seenBy(inner, after, change),
     dotOf: (state, change) => (isPlain(state, change) ? change.stamp : new LifeChange(inner, state, change).dot),
     isSwayedByExpiry: (state, change) =>
-      !isPlain(state, change) && new LifeChange(inner, state, change).isSwayedByExpiry,
+      isPlain(state, change)
+        ? change.op.kind !== "delete" && inner.isDead(state, 0)
+        : new LifeChange(inner, state, change).isSwayedByExpiry,
     ...(inner.removeObserved && { removeObserved: (state, change) => removeObserved(inner, state, change) }),
   };
 }
@@ -100,7 +104,8 @@ function changeMethods<Inner>(
 function seenBy<Inner>(inner: InnerLattice<Inner>, after: WithLives<Inner>, change: StampedChange): Context {
   // A touch shows no value, and may have changed nothing.
   if (change.op.kind === "touch") return contextOfDot(lastStampOf(historyOf(inner, expiringOf(after))) as Stamp);
-  if (!(after instanceof Expiring)) return inner.seenBy(after, change);
+  if (!(after instanceof Expiring))
+    return inner.seenBy(after, change.op.kind === "delete" ? deleteAsMade(inner, after, change) : change);
   const { value, deadlineMs } = presentAt(inner, after, judgedMsOf(change));
   return deadlineMs === 0 ? contextOfAbsent(historyOf(inner, after)) : inner.seenBy(value, change);
 }
@@ -156,6 +161,7 @@ function livesOf<Inner>(inner: InnerLattice<Inner>): Lives<WithLives<Inner>> {
       return endOf(followed.flatMap(({ lives }, index) => ((startsUs[index + 1] as number) <= upToUs ? lives : [])));
     },
     endAll: (state) => endOf(expiringOf(state).lives),
+    wasPermanent: (state, nowMs) => wasPermanent(inner, expiringOf(state), nowMs),
   };
 }
 

@@ -1,0 +1,48 @@
+/**
+ * Tells whether an absent counter, set or map has been permanent (with-lives.ts).
+ *
+ * A replica that has missed the delete of a permanent value takes further changes without an expiry, and these would make
+ * a new life of the key permanent too. So such a life begins only when all replicas have the delete
+ * (core/coordinator/update.ts).
+ *
+ * A removal from a key that never had a permanent value also leaves a tombstone. It is kept under the actor `CLIENT`, which
+ * adds no value, so that it cannot be taken for the delete of one.
+ */
+import type { Context } from "../causal-context.js";
+import { NEVER_MS, type StampedChange } from "../operation.js";
+import { CLIENT } from "../stamp.js";
+import { hasValueIn, type InnerLattice, presentAt } from "./lifetimes.js";
+import type { Expiring } from "./lives-state.js";
+
+/** Whether the key is absent, and the last value that it had was permanent. */
+export function wasPermanent<Inner>(inner: InnerLattice<Inner>, state: Expiring<Inner>, nowMs: number): boolean {
+  if (presentAt(inner, state, nowMs).deadlineMs !== 0) return false;
+  const life = state.lives.at(-1);
+  if (life?.reachMs === NEVER_MS) return true;
+  const deletedUs = inner.lastStamp(state.lasting)?.timeUs ?? 0;
+  return hasHadValue(inner, state.lasting) && (life?.firstUs ?? 0) <= deletedUs;
+}
+
+/** Changes the part of a state that has no expiry. */
+export function mutateLasting<Inner>(inner: InnerLattice<Inner>, lasting: Inner, change: StampedChange): Inner {
+  const after = inner.mutate(lasting, change);
+  const concernsValue = hasValueIn(inner, after) || hasHadValue(inner, lasting) || coversValues(change.context);
+  return concernsValue ? after : inner.mutate(lasting, withoutActor(change));
+}
+
+/** The delete as `mutateLasting` has made it. */
+export function deleteAsMade<Inner>(inner: InnerLattice<Inner>, after: Inner, change: StampedChange): StampedChange {
+  return hasHadValue(inner, after) ? change : withoutActor(change);
+}
+
+function withoutActor(change: StampedChange): StampedChange {
+  return { ...change, stamp: { timeUs: change.stamp.timeUs, actor: CLIENT } };
+}
+
+function hasHadValue<Inner>(inner: InnerLattice<Inner>, lasting: Inner): boolean {
+  return coversValues(inner.contextOf(lasting));
+}
+
+function coversValues({ vector, dots }: Context): boolean {
+  return [...vector, ...dots].some(({ actor }) => actor !== CLIENT);
+}
