@@ -78,6 +78,8 @@ const METERED: readonly (readonly [probe: string, metric: string, labels?: Label
   ["an owner that does not vote was to mint", "murmur_updates_total", { status: "rebuilding" }],
   ["a write was repeated", "murmur_writes_repeated_total"],
   ["a silent minter was stood in for", "murmur_updates_repeated_total"],
+  ["a change ended on a merged state", "murmur_updates_merged_total"],
+  ["a field was raised", "murmur_fields_raised_total"],
   ["a feed read a key again", "murmur_feed_keys_read_total", { from: "replicas" }],
   ["a hint expired", "murmur_hints_expired_total"],
   ["a read had an agreed change decided", "murmur_agreement_reads_settled_total"],

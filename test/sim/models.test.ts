@@ -205,7 +205,7 @@ test("an add wins over a removal that cannot have seen it", () => {
   assert.deepEqual(clients.read(['{"value":["a"]}']), []);
 });
 
-test("the answer to an addition is the value at one owner, which may not have heard of a delete", () => {
+test("the answer to an addition at ONE is the value at one owner, which may not have heard of a delete", () => {
   const clients = new Clients("counter");
   clients.acknowledged({ kind: "add", by: 5 });
   clients.acknowledged({ kind: "delete" });
@@ -214,7 +214,7 @@ test("the answer to an addition is the value at one owner, which may not have he
     [8, ["answers 8, not from 1 to 7"]],
   ] as const) {
     const contents = [{ contentType: "application/json", value: utf8(`{"value":${value}}`) }];
-    clients.change({ kind: "add", by: 1 }).onAcknowledged(SEEN, { contents, context: SEEN });
+    clients.change({ kind: "add", by: 1 }, "ONE").onAcknowledged(SEEN, { contents, context: SEEN });
     assert.deepEqual(
       clients.violations.splice(0).map((violation) => violation.replace(/^.*?: /, "")),
       wrong,
@@ -222,14 +222,14 @@ test("the answer to an addition is the value at one owner, which may not have he
   }
 });
 
-test("a map's field stays until a removal may have seen it, with either of two values if it was set again", () => {
+test("a map's field stays until a removal may have seen it, and at QUORUM shows the later of two values", () => {
   const clients = new Clients("map");
   const set = { kind: "edit-map", fields: [{ kind: "set", field: "a" }] } as const;
   clients.acknowledged({ ...set, operationId: "one" });
   assert.deepEqual(clients.read([]), ["lost a field: a one"]);
   assert.deepEqual(clients.read(['{"value":{"a":"two"}}']), ["read what nobody set: a two"]);
   clients.acknowledged({ ...set, operationId: "two" });
-  assert.deepEqual(clients.read(['{"value":{"a":"one"}}']), [], "the clocks may differ");
+  assert.deepEqual(clients.read(['{"value":{"a":"one"}}']), ["a field went back: a one after two"]);
   clients.acknowledged({ ...set, operationId: "three" }, "ALL");
   const removal = clients.change({ kind: "edit-map", fields: [{ kind: "remove", field: "a" }] });
   assert.deepEqual(clients.read([]), [], "it may have been removed");
@@ -527,7 +527,7 @@ test("a field's value with an id replaces an earlier one that its client had rea
   }
 });
 
-test("of two values of a field the later one is shown, unless the clocks differ by more than their distance", () => {
+test("of two values that are set at ONE the later one is shown, unless the clocks differ by more than their distance", () => {
   const set = { kind: "edit-map", fields: [{ kind: "set", field: "a" }] } as const;
   const wentBack = ["a field went back: a one after two"];
   for (const [distanceMs, wrong] of [
@@ -535,10 +535,10 @@ test("of two values of a field the later one is shown, unless the clocks differ 
     [21, wentBack],
   ] as const) {
     const clients = new Clients("map");
-    clients.acknowledged({ ...set, operationId: "one" });
+    clients.acknowledged({ ...set, operationId: "one" }, "ONE");
     clients.nowMs = distanceMs;
-    clients.acknowledged({ ...set, operationId: "two" });
-    assert.deepEqual(clients.read(['{"value":{"a":"one"}}']), wrong);
+    clients.acknowledged({ ...set, operationId: "two" }, "ONE");
+    assert.deepEqual(clients.read(['{"value":{"a":"one"}}'], { level: "ALL" }), wrong);
   }
 });
 
@@ -595,4 +595,26 @@ test("while the replication changes, ONE must still meet ALL", () => {
   const meets = (write: Level, read: Level) =>
     owners.mustMeet(1, owners.partsOf(1, write, undefined), owners.partsOf(1, read, undefined));
   assert.deepEqual([meets("ALL", "ONE"), meets("ONE", "ALL"), meets("QUORUM", "ONE")], [true, true, false]);
+});
+
+test("the result of a change at QUORUM must show what was acknowledged before, and one at ONE need not", () => {
+  const cases = {
+    counter: [{ kind: "add", by: 5 }, { kind: "add", by: 1 }, "1"],
+    set: [{ kind: "edit-set", add: ["a"] }, { kind: "edit-set", add: ["b"] }, '["b"]'],
+    map: [
+      { kind: "edit-map", fields: [{ kind: "put-in", field: "s", element: "a" }] },
+      { kind: "edit-map", fields: [{ kind: "put-in", field: "s", element: "b" }] },
+      '{"s":["b"]}',
+    ],
+  } as const;
+  for (const [type, [first, second, stale]] of Object.entries(cases)) {
+    const violationsAt = (level: Level) => {
+      const clients = new Clients(type as UpdatedType);
+      clients.acknowledged(first);
+      const contents = [{ contentType: "", value: utf8(`{"value":${stale}}`) }];
+      clients.change(second, level).onAcknowledged(SEEN, { contents, context: SEEN });
+      return clients.violations.length;
+    };
+    assert.deepEqual([violationsAt("QUORUM"), violationsAt("ONE")], [1, 0], type);
+  }
 });

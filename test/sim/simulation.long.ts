@@ -22,7 +22,7 @@ const EXPIRING_SEEDS = 6;
 const SUSPENSION_SEEDS = 3;
 const REPEATED_EVERY = 10;
 /** Probes that these seeds need not hit. */
-const RARE: readonly string[] = ["less important work was shed"];
+const RARE: readonly string[] = ["less important work was shed", "a field was raised"];
 
 /** What a hundred seeds draw too seldom to rely on. For each, the first few later seeds that have it run too. */
 const SELDOM_DRAWN: readonly ((script: Script) => boolean)[] = [

@@ -20,6 +20,7 @@ import {
   type Attempt,
   type ClientOperation,
   expectedOf,
+  followedBy,
   jsonValueOf,
   MetByAllTries,
   type Model,
@@ -104,8 +105,8 @@ export class CounterModel extends ModelByKey<KeyModel> implements Model {
     const tick = this.ticks.next();
     const earlier = isNamed ? model.named.get(asked.operationId) : undefined;
     const addition: Addition = earlier ?? { by, tick, tries: 0, held: undefined, taken: [] };
-    // Without an id, the response is "the value at one replica" (docs/guarantees.md), which may have missed writes.
-    const source = { ...asked, parts: isNamed ? asked.firstParts : ONE_REPLICA };
+    const followed = followedBy(this.world, asked)?.parts ?? ONE_REPLICA;
+    const source = { ...asked, parts: isNamed ? asked.firstParts : followed };
     const expected = expectedOf(this.world, "counterBounds", source, model.additions);
     addition.tries++;
     model.additions.add(addition);

@@ -1,9 +1,9 @@
 /**
  * Which of two values of a map's plain field is the later one, as far as clients can know.
  *
- * A value that is set after another one was acknowledged is later. docs/guarantees.md has the exception: "without a
- * context or an idempotency key, within less time than their clocks differ, the first value may be shown". Among other
- * values, the first read that meets both decides, because reads are monotonic.
+ * A value that is set after another one was acknowledged is later. docs/guarantees.md has the exception for levels below a
+ * majority: "without a context or an idempotency key, within less time than their clocks differ, the first value may be
+ * shown". Among other values, the first read that meets both decides, because reads are monotonic.
  */
 
 import type { AddedValue, ModelWorld } from "./model.js";
@@ -22,7 +22,7 @@ export class FieldOrder {
 
   constructor(private readonly world: ModelWorld) {}
 
-  /** Called for each try. The change knows of the values `known`, by its context or because it reads first. */
+  /** Called for each try. The change knows of the values `known`, by its context or by its level. */
   onSent(adding: AddedValue, known: readonly AddedValue[]): void {
     const sentMs = this.ranks.get(adding)?.sentMs ?? this.world.nowMs();
     this.ranks.set(adding, { sentMs, latestStampMs: Number.POSITIVE_INFINITY, earlier: new Set(known) });

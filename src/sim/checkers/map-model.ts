@@ -19,6 +19,7 @@ import {
   type Attempt,
   type ClientOperation,
   expectedOf,
+  followedBy,
   jsonValueOf,
   MetByAllTries,
   type Model,
@@ -131,9 +132,12 @@ export class MapModel extends ModelByKey<KeyModel> implements Model {
     const written = (edits ?? []).flatMap((edit) => writtenBy(edit, asked.operationId));
     const takes = (adding: AddedValue) => edits === undefined || edits.some((edit) => takesAt(edit, adding));
     const isTaking = edits === undefined || edits.some(({ kind }) => kind === "remove" || kind === "take-out");
+    const followed = edits && followedBy(this.world, asked);
+    const checkAsRead = followed && this.read(followed, true);
+    const met = followed && fields.metBy(asked.key, followed.parts);
     const sending = fields.send(asked, change, written, isTaking ? takes : undefined);
     const superseded = this.superseded.narrow(asked, change, this.supersededBy(asked, change, fields, sending.seen));
-    const known = [...sending.seen.keys(), ...(change.isNamed ? sending.metFirst : [])];
+    const known = [...sending.seen.keys(), ...(change.isNamed ? sending.metFirst : (met?.keys() ?? []))];
     for (const adding of sending.addings) order.onSent(adding, known);
     const changeOfCounters = { ...change, isAware: !isEmptyContext(sending.context) };
     const counterChanges = [...counters].flatMap(([place, model]) =>
@@ -146,13 +150,14 @@ export class MapModel extends ModelByKey<KeyModel> implements Model {
         const tick = sending.onAcknowledged();
         for (const adding of superseded) adding.taken.push({ tick, parts: asked.parts });
         for (const adding of sending.addings) order.onAcknowledged(adding);
+        if (view !== undefined) checkAsRead?.(view);
         if (view !== undefined) for (const model of counters.values()) model.onSeen(asked, context, []);
         for (const { place, attempt } of counterChanges)
           attempt.onAcknowledged(context, view && counterView(view, place));
         if (view === undefined) return;
         const parts = this.partsOf(asked, view);
         for (const adding of sending.addings) this.onResponded(asked, fields, adding, parts);
-        fields.onSeen(asked, context, { shown: sending.addings, isHeld: true });
+        fields.onSeen(asked, context, { met, shown: sending.addings, isHeld: true });
       },
       onRefused: () => {
         sending.onRefused();

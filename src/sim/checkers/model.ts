@@ -142,6 +142,16 @@ export function expectedOf<Written extends Pick<AddedValue, "held">>(
   };
 }
 
+/**
+ * The replicas whose writes a change follows, if its level needs a majority: "its result is up to date"
+ * (docs/guarantees.md). At a lower level it follows only one replica, and this returns undefined.
+ */
+export function followedBy({ ownership }: ModelWorld, asked: ClientOperation): ClientOperation | undefined {
+  const parts = asked.parts.filter((part) => ownership.isMajority(asked.key, part));
+  if (parts.length === 0) return undefined;
+  return parts.length === asked.parts.length ? asked : { ...asked, parts: heldByMore(parts, ONE_REPLICA) };
+}
+
 /** Numbers for the order in which operations begin and end at the clients. */
 export class Ticks {
   private last = 0;
@@ -307,7 +317,11 @@ export class ObservedRemoveModel {
   onSeen(
     { client, parts }: ClientOperation,
     context: Context,
-    { met = new Map(), shown, isHeld }: { met?: VisibleValues; shown: readonly AddedValue[]; isHeld: boolean },
+    {
+      met = new Map(),
+      shown,
+      isHeld,
+    }: { met?: VisibleValues | undefined; shown: readonly AddedValue[]; isHeld: boolean },
   ): void {
     const knowers = isHeld ? parts : ONE_REPLICA;
     const seen = [...met.keys(), ...shown].map((adding): [AddedValue, Known] => {

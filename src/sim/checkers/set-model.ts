@@ -9,6 +9,7 @@ import {
   type Attempt,
   type ClientOperation,
   expectedOf,
+  followedBy,
   jsonValueOf,
   type Model,
   ModelByKey,
@@ -55,6 +56,9 @@ export class SetModel extends ModelByKey<ObservedRemoveModel> implements Model {
     const written = add.map((value) => ({ place: HERE, value }));
     const isDelete = change.kind === "delete";
     const takes = ({ value }: AddedValue) => isDelete || remove.includes(value);
+    const followed = isDelete ? undefined : followedBy(this.world, asked);
+    const checkAsRead = followed && this.read(followed, true);
+    const met = followed && model.metBy(asked.key, followed.parts);
     const sending = model.send(asked, change, written, isDelete || remove.length > 0 ? takes : undefined);
     return {
       op: isDelete ? { kind: "delete" } : { kind: "edit-set", add, remove },
@@ -66,7 +70,8 @@ export class SetModel extends ModelByKey<ObservedRemoveModel> implements Model {
         for (const adding of sending.addings)
           if (!shown.has(adding.value) && !mayBeRemovedAgain(adding, model))
             this.violate(asked, `answers without ${adding.value}`);
-        model.onSeen(asked, context, { shown: sending.addings, isHeld: true });
+        checkAsRead?.(view);
+        model.onSeen(asked, context, { met, shown: sending.addings, isHeld: true });
       },
       onRefused: () => sending.onRefused(),
     };

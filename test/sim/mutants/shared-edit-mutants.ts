@@ -31,7 +31,7 @@ export const SHARED_EDIT_MUTANTS: readonly Mutant[] = [
     name: "shared-removal-reads-nothing",
     defect: "a removal that follows an addition in a shared write takes away only what one replica has",
     killedBy: [OF_EDITS, "what its replica has missed"],
-    edits: [{ file: "core/coordinator/update.js", find: "further === undefined ? [op] :", replace: "true ? [op] :" }],
+    edits: [{ file: "core/coordinator/requests.js", find: "further === undefined ? [op] :", replace: "true ? [op] :" }],
   },
   {
     name: "part-ignores-the-rest",

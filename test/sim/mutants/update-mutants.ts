@@ -15,6 +15,8 @@ const APPLIER = "core/replica/apply-update.js";
 const INCREMENTS = "core/coordinator/batching/shared-changes.js";
 const REPLICA = "core/replica/replica.js";
 const COORDINATOR = "core/coordinator/update.js";
+const UNSEEN = "core/coordinator/unseen-changes.js";
+const UNSEEN_TEST = "core/coordinator/unseen-changes.test";
 
 export const LATTICE_MUTANTS: readonly Mutant[] = [
   {
@@ -263,5 +265,71 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
         replace: "const replicas = [this.deps.ring.self];",
       },
     ],
+  },
+  {
+    name: "result-of-one-replica",
+    defect: "no replica says that it holds changes which an update has not seen",
+    needs: withChangesOf("counter", "set", "map"),
+    edits: [{ file: REPLICA, find: "entry.asksForMore && this.moreThan(entry, lattice, both)", replace: "undefined" }],
+  },
+  {
+    name: "field-is-not-raised",
+    defect: "a map's field stays below an earlier value with a higher stamp",
+    killedBy: [UNSEEN_TEST, "shows the later value"],
+    edits: [{ file: UNSEEN, find: "this.raise(hiddenUpTo(heldUs), merged)", replace: "this.raise([], merged)" }],
+  },
+  {
+    name: "field-is-raised-above-later",
+    defect: "a map's field is raised above a value that has followed its call",
+    killedBy: [UNSEEN_TEST, "not raised above a value"],
+    edits: [{ file: UNSEEN, find: "hiddenUpTo(heldUs)", replace: "hiddenUpTo(Infinity)" }],
+  },
+  {
+    name: "late-raise",
+    defect: "a replica raises a field after the end of the call",
+    killedBy: [UNSEEN_TEST, "arrives after its call"],
+    edits: [{ file: APPLIER, find: "entryAges.nowUs() > this.terms.untilUs", replace: "false" }],
+  },
+  {
+    name: "result-not-stored",
+    defect: "a result shows changes that no majority holds",
+    killedBy: [UNSEEN_TEST, "a majority holds what"],
+    edits: [{ file: UNSEEN, find: "readRepair: true", replace: "readRepair: false" }],
+  },
+  {
+    name: "unread-beside-old-release",
+    defect: "a change does not read first while a member sends no replies that tell what it holds",
+    killedBy: [UNSEEN_TEST, "previous release"],
+    edits: [{ file: COORDINATOR, find: "!this.deps.clusterVersion.has(13) && this.followsMajority", replace: "false" }],
+  },
+  {
+    name: "tombstone-is-trusted",
+    defect: "a replica that has a tombstone creates a permanent key without a read",
+    killedBy: [UNSEEN_TEST, "does not make its next life permanent"],
+    edits: [
+      {
+        file: "core/crdt/lives/with-lives.js",
+        find: 'change.op.kind !== "delete" && inner.isDead(state, 0)',
+        replace: "false",
+      },
+    ],
+  },
+  {
+    name: "expiry-before-all-have-the-delete",
+    defect: "a key gets an expiry while a replica still has its permanent value",
+    killedBy: [UNSEEN_TEST, "only when all replicas have its delete"],
+    edits: [{ file: COORDINATOR, find: "this.hasReadAll || !this.ops.some(createsExpiring)", replace: "true" }],
+  },
+  {
+    name: "idle-delete-counts-as-permanent",
+    defect: "the delete of an absent key counts as that of a permanent value",
+    killedBy: [UNSEEN_TEST, "has always expired"],
+    edits: [{ file: "core/crdt/lives/permanence.js", find: "concernsValue ? after :", replace: "true ? after :" }],
+  },
+  {
+    name: "out-of-touch-is-trusted",
+    defect: "a replica that was out of touch extends an expiring key without a read",
+    killedBy: [UNSEEN_TEST, "does not bring back"],
+    edits: [{ file: APPLIER, find: "return expires &&", replace: "return false &&" }],
   },
 ];
