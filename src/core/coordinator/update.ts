@@ -30,7 +30,15 @@ import { planFor, quorumOf, type ReplicaNode, ranked, readLevelBefore } from "./
 import { readState } from "./read.js";
 import type { ReplicaCalls } from "./replica-calls.js";
 import { withLast } from "./replica-lag.js";
-import { type FailureKind, type MergedState, opsOf, type ReadRequest, type WriteRequest } from "./requests.js";
+import {
+  type FailureKind,
+  type MergedState,
+  opsOf,
+  type ReadRequest,
+  type ReplicaCall,
+  type WriteRequest,
+} from "./requests.js";
+import { SeenExpiries } from "./seen-expiries.js";
 
 interface UpdateHost {
   /**
@@ -71,6 +79,8 @@ export class UpdatePath {
   private found: MergedState | undefined;
   private hasReadAll = false;
   private readonly candidates: NodeId[];
+  /** Only an edit that gives a Redis key an expiry has this. */
+  private readonly expiries: SeenExpiries | undefined;
   /** Why each replica did not make the change. */
   private readonly reasons = new Map<NodeId, Reason>();
 
@@ -83,6 +93,7 @@ export class UpdatePath {
     private readonly host: UpdateHost,
   ) {
     this.candidates = candidatesFor(deps, request, replicas);
+    this.expiries = SeenExpiries.of(deps, request, storageKey);
   }
 
   /** Whether a replica may have made the change. */
@@ -160,7 +171,7 @@ export class UpdatePath {
     const read = { bucket, key, sort, level: this.readLevel, timeoutMs, hedge: DEFAULT_HEDGE, readRepair: false };
     readState(this.deps, follows === undefined ? read : { ...read, known: knownOf(follows) }, (found) => {
       if (this.calls.isFinished) return;
-      if (found.ok) this.askWith(lattice, change, found);
+      if (found.ok) this.askWith(lattice, change, found, found.replicas);
       else if (isOptional) this.askNext(change);
       else this.host.onNotUpdated(found.failure.kind, `this change must read the key first: ${found.failure.detail}`);
     });
@@ -170,9 +181,10 @@ export class UpdatePath {
    * Asks a replica to make the change on the state that was read. A counter's increments that the client has seen are
    * removed here already: only this state shows how many they were, because the replica may have newer ones.
    */
-  private askWith(lattice: AnyLattice, change: KeyChange, found: MergedState): void {
+  private askWith(lattice: AnyLattice, change: KeyChange, found: MergedState, from: readonly ReplicaCall[] = []): void {
     if (lattice.blind) return this.host.onRead(found);
     if (this.followsPermanentValue(lattice, found.state)) return this.readAll(lattice, change);
+    this.expiries?.onQuorumRead(found.state, from);
     this.found = found;
     const { state, createdAtUs } = found;
     let remaining = state;
@@ -218,6 +230,7 @@ export class UpdatePath {
           this.candidates.unshift(replica);
           return this.readAll(read.lattice, change);
         }
+        this.expiries?.onRead(known?.state);
         this.askOne(replica, { ...change, known, hasRead: true });
       },
       onUncounted: (other) => this.host.onUncounted(other),
@@ -234,9 +247,15 @@ export class UpdatePath {
   private askOne(replica: NodeId, change: KeyChange): void {
     // The replica has gone down while the key was read. Asking it in vain would leave the outcome unknown.
     if (!this.deps.isAlive(replica) && !this.deps.isDraining?.(replica)) return this.askNext(change);
+    const { expiries } = this;
+    if (expiries?.hasRead(replica) === false) {
+      const onFailed = (refusal?: Refused) => (refusal ? this.onReply(replica, change, refusal) : this.askNext(change));
+      return expiries.read(replica, this.calls, () => this.askOne(replica, change), onFailed);
+    }
     const { raise, further = raise && [] } = this.request;
+    const sent = expiries === undefined ? change : { ...change, op: expiries.toOp() };
     this.undecided.add(replica);
-    this.calls.ask(replica, "first", { kind: "update", changes: [change], further, untilUs: raise?.untilUs }, (reply) =>
+    this.calls.ask(replica, "first", { kind: "update", changes: [sent], further, untilUs: raise?.untilUs }, (reply) =>
       this.onReply(replica, change, reply),
     );
     if (this.isRepeatable) this.calls.after(this.deps.limits.updateRetryAfterMs, () => this.onSilence(replica, change));

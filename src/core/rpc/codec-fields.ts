@@ -161,14 +161,18 @@ const plainOp = checked<Op>(variant("kind", OPS), TWICE, changesFieldsOnce);
 
 /** This byte and the expiry precede a change of a counter, set or map that has one. No kind has this number. */
 const WITH_EXPIRY = 255;
+/** This byte and `seen` precede an edit of a Redis key that has it. */
+const WITH_SEEN = 254;
 
 export const op: Field<Op> = byHand(plainOp, {
   write(writer, value) {
     const own = value.kind === "touch" ? undefined : expiryOf(value);
     if (own !== undefined) expiry.write(writer.u8(WITH_EXPIRY), own);
+    if (value.kind === "edit-redis" && value.seen !== undefined) context.write(writer.u8(WITH_SEEN), value.seen);
     plainOp.write(writer, value);
   },
   read(reader) {
+    if (reader.skipIf(WITH_SEEN)) return readEditWithSeen(reader);
     if (!reader.skipIf(WITH_EXPIRY)) return plainOp.read(reader);
     const own = expiry.read(reader);
     const value = plainOp.read(reader);
@@ -177,6 +181,13 @@ export const op: Field<Op> = byHand(plainOp, {
     throw new MalformedBytes("an expiry of an operation that takes none");
   },
 });
+
+function readEditWithSeen(reader: Reader): Op {
+  const seen = context.read(reader);
+  const value = plainOp.read(reader);
+  if (value.kind !== "edit-redis") throw new MalformedBytes("a context of an operation that takes none");
+  return { kind: value.kind, nowMs: value.nowMs, edits: value.edits, seen };
+}
 
 /** Writes an operation without the expiry of a counter, set or map. */
 export function writeOp(writer: Writer, value: Op): void {

@@ -1,7 +1,7 @@
 /**
  * The lives of a merged Redis key (redis.ts): which of them have expired, and which of those a replica keeps.
  *
- * Lives that overlap form one *lifetime*, which is shown as one value and ends with the latest of their expiries. Only
+ * Lives that overlap form one *lifetime*, which is shown as one value and ends with the longest of their expiries. Only
  * the last lifetime can be shown. The earlier ones are hidden, but they stay in the state: a replica that finds a life
  * expired may have missed its extension, and then the lives turn out to overlap.
  *
@@ -9,9 +9,10 @@
  * core/repair/collection/ stores one, after it has asked all replicas. Until then `withoutSurplus` bounds the state.
  */
 import { NO_BYTES } from "../../../util/bytes.js";
+import { contextUpTo, joinContexts } from "../causal-context.js";
 import { surplusAmong } from "../lives/surplus.js";
 import type { WrittenRegister } from "../register.js";
-import { compareStamps, type Stamp, stampAfter } from "../stamp.js";
+import { type Actor, compareStamps, type Stamp, stampAfter } from "../stamp.js";
 import { BOTTOM, bytesOf, type Entry, EXPIRY, type Item, type RedisState } from "./redis-state.js";
 
 /** One or more lives, each of which began before the earlier ones had expired. */
@@ -40,11 +41,51 @@ function hasExpiry({ base, entries }: RedisState): boolean {
   return base?.expiresAtMs !== undefined || entries[0]?.name === EXPIRY;
 }
 
-/** The expiry that was written last in a life. It is infinite after PERSIST, and undefined if none was written. */
-function expiryOfLife({ base, entries: [first] }: RedisState, life: Stamp): number | undefined {
-  const item = first?.name === EXPIRY ? first.items.findLast((each) => isSame(each.life, life)) : undefined;
-  if (item !== undefined) return item.text === undefined ? Number.POSITIVE_INFINITY : Number(item.text);
-  return base?.tombstone === false && isSame(base.stamp, life) ? base.expiresAtMs : undefined;
+export function expiriesOf({ entries: [first] }: RedisState): readonly Item[] {
+  return first?.name === EXPIRY ? first.items : [];
+}
+
+/**
+ * Releases up to 0.12.0 let the last of concurrent expiries win, and the keys that they have stored keep that deadline.
+ * So the longest wins only in a state whose context has this actor, which is no node's. The mark needs no encoding of
+ * its own: those releases merge it like any actor, and a cluster can go back to them.
+ */
+const LONGEST_WINS: Actor = 2n ** 32n;
+
+function hasMark({ context }: RedisState): boolean {
+  return context.vector.some(({ actor }) => actor === LONGEST_WINS);
+}
+
+/** The expiries that count. */
+function validExpiriesOf(state: RedisState): readonly Item[] {
+  const all = expiriesOf(state);
+  if (all.length < 2 || hasMark(state)) return all;
+  return all.filter((item) => item === all.findLast(({ life }) => isSame(life, item.life)));
+}
+
+/**
+ * The state with the same deadlines, in which the longest of concurrent expiries wins from now on. The mark lies just
+ * before the stamp of the edit, which has to stay the last one.
+ */
+export function withLongestWinning(state: RedisState, { timeUs }: Stamp): RedisState {
+  if (hasMark(state)) return state;
+  const valid = validExpiriesOf(state);
+  const entries = valid.length === 0 ? state.entries : state.entries.with(0, { name: EXPIRY, items: valid });
+  const context = joinContexts(state.context, contextUpTo({ timeUs: timeUs - 1, actor: LONGEST_WINS }));
+  return { base: state.base, context, sinceUs: state.sinceUs, entries };
+}
+
+/** The longest of these expiries. It is infinite after PERSIST, and undefined if there are none. */
+export function longestOf(expiries: readonly Item[]): number | undefined {
+  if (expiries.length === 0) return undefined;
+  return expiries.reduce((longestMs, { text }) => Math.max(longestMs, Number(text ?? Number.POSITIVE_INFINITY)), 0);
+}
+
+/** The deadline of a life, if it has one. That of a SET gives way only to an expiry in its own life. */
+function expiryOfLife(state: RedisState, life: Stamp): number | undefined {
+  const { base } = state;
+  const ofSet = base?.tombstone === false && isSame(base.stamp, life) ? base.expiresAtMs : undefined;
+  return longestOf(validExpiriesOf(state).filter((each) => isSame(each.life, life))) ?? ofSet;
 }
 
 /** A life that begins so far ahead of a reader's clock was stamped by a clock that is wrong. */
@@ -93,8 +134,9 @@ export interface Split {
   readonly hidden: readonly Lifetime[];
 }
 
-export function splitAt(state: RedisState, nowMs: number): Split {
-  const lifetimes = lifetimesOf(state, nowMs);
+/** An edit that arrives late looks at a `nowMs` of the past. `clockMs` is the present then, by which no life is ahead. */
+export function splitAt(state: RedisState, nowMs: number, clockMs: number = nowMs): Split {
+  const lifetimes = lifetimesOf(state, clockMs);
   const last = lifetimes.at(-1);
   const isOver = last !== undefined && hasExpired(last, nowMs);
   const hidden = isOver ? lifetimes : lifetimes.slice(0, -1);

@@ -262,8 +262,8 @@ interface Sampled {
   readonly hidden: readonly Lifetime[];
 }
 
-function sampleAt({ sample }: Packed, nowMs: number): Sampled {
-  const split = splitAt(sample, nowMs);
+function sampleAt({ sample }: Packed, nowMs: number, clockMs = nowMs): Sampled {
+  const split = splitAt(sample, nowMs, clockMs);
   return { value: shownValue(split), shown: split.shown, hidden: split.hidden };
 }
 
@@ -332,6 +332,10 @@ class Untouched implements Undecoded {
     this.touched = undefined;
   }
 
+  restore(): void {
+    this.touched = new Set(this.packed.sampled);
+  }
+
   /** The state that has these entries and those of `part`. */
   joinedWith(part: RedisState): RedisState | Packed {
     return this.touched === undefined ? part : assemble(part, Rest.without(this.packed, ascending(this.touched)));
@@ -352,7 +356,7 @@ function changed(packed: Packed, change: StampedChange): OrWhole<PartlyChanged> 
   if (known?.before === sample) return known;
   const edits = editsOf(sample, change);
   if (edits === undefined) return WHOLE;
-  const { value, shown, hidden } = sampleAt(packed, edits.nowMs);
+  const { value, shown, hidden } = sampleAt(packed, edits.nowMs, edits.clockMs);
   const hasOtherTypes = value && shown.entries.some(({ name }) => (typeOfEntry(name) ?? value.type) !== value.type);
   if (hasOtherTypes || hasSurplus(packed, hidden)) return WHOLE;
   const untouched = new Untouched(packed, value, hidden);

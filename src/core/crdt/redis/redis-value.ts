@@ -116,7 +116,7 @@ function editWhole(key: Editable, edit: Exclude<Edit, { type: string }>): EditRe
   }
 }
 
-function mayExpire(presentMs: number | undefined, edit: Extract<Edit, { kind: "expire" }>): boolean {
+export function mayExpire(presentMs: number | undefined, edit: Extract<Edit, { kind: "expire" }>): boolean {
   const { when, atMs = Number.POSITIVE_INFINITY } = edit;
   if (when === "always") return true;
   if (presentMs === undefined) return when === "none" || when === "none-or-earlier";

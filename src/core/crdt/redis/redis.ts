@@ -11,11 +11,19 @@
  *
  * Lives that began without knowing of each other are shown together: two first increments both count. One life for all
  * new keys would do that too, but it would lose to an old tombstone that only some replicas have collected. A life that
- * has expired is hidden: see redis-lives.ts.
+ * has expired is hidden: see redis-lives.ts. An expiry replaces only those that its writer has seen: see redis-expiry.ts.
  */
 import { bytesToMapKey } from "../../../util/bytes.js";
 import { joinSorted } from "../../../util/sorted.js";
-import { contextUpTo, covers, EMPTY_CONTEXT, isEmptyContext, joinContexts, lastStampOf } from "../causal-context.js";
+import {
+  type Context,
+  contextUpTo,
+  covers,
+  EMPTY_CONTEXT,
+  isEmptyContext,
+  joinContexts,
+  lastStampOf,
+} from "../causal-context.js";
 import {
   type ChangeResponses,
   type Content,
@@ -24,10 +32,20 @@ import {
   type Lattice,
   type View,
 } from "../lattice.js";
-import type { EditRedis, Op, OpRefusal, StampedChange } from "../operation.js";
+import type { Op, OpRefusal, StampedChange } from "../operation.js";
 import { register, type WrittenRegister } from "../register.js";
 import { compareStamps, type Stamp } from "../stamp.js";
 import { type AnyEdit, dependsOnValue, resolveEdit, withoutRepeats } from "./redis-dependent-edits.js";
+import {
+  deadlineOfEdit,
+  expiryItemsOf,
+  expiryText,
+  keepTtlDotOf,
+  type Missed,
+  missedOf,
+  NEVER,
+  seenIn,
+} from "./redis-expiry.js";
 import {
   bytesWithin,
   endOf,
@@ -40,6 +58,7 @@ import {
   surplusOf,
   tombstone,
   withItems,
+  withLongestWinning,
   withoutSurplus,
 } from "./redis-lives.js";
 import {
@@ -65,7 +84,9 @@ import {
   type Edit,
   type Editable,
   type EditResponse,
+  EXPIRY_MS_MAX,
   isInteger,
+  mayExpire,
   scoreText,
   stringValue,
   sumOf,
@@ -175,7 +196,22 @@ export interface Undecoded {
   drop(name: string): void;
   /** Notes that the edit has removed all entries. */
   dropAll(): void;
+  /** Takes back all that was noted. */
+  restore(): void;
 }
+
+/** The edits of a change, with all that their effect depends on. */
+export interface Edits {
+  readonly edits: readonly AnyEdit[];
+  /** Whatever expires up to this time is gone for the edits. */
+  readonly nowMs: number;
+  /** The time at which the replica makes them, which is not before `nowMs`. */
+  readonly clockMs: number;
+  /** See `EditRedis.seen`. */
+  readonly seen?: Context | undefined;
+}
+
+type Expire = Extract<Edit, { kind: "expire" }>;
 
 /**
  * Applies edits at one replica. `applyEdit` decides what each does to the value, and this class changes the items to
@@ -193,15 +229,29 @@ class Editing implements Editable {
   private readonly items = new Map<string, readonly Item[]>();
   private readonly hidden: readonly Lifetime[];
   private readonly hiddenItems = new Map<string, readonly Item[]>();
+  private readonly nowMs: number;
+  private readonly clockMs: number;
+  /** Undefined if the writer does not tell what it has seen. */
+  private readonly missed: Missed | undefined;
+  /** Whether the value was there to stay when the edits arrived, and their writer did not know that. */
+  private readonly isKeptByOthers: boolean;
+  /** Whether the edits have written to the value. */
+  private hasWritten = false;
+  /** The deadline that the edits have asked for last, since they last replaced the key. */
+  private askedMs = NEVER;
+  /** Whether the edits have replaced the key only with KEEPTTL. */
+  private hasKeptTtl = false;
 
   constructor(
     private readonly before: RedisState,
     private readonly stamp: Stamp,
-    private readonly nowMs: number,
+    { nowMs, clockMs, seen }: Edits,
     private readonly undecoded: Undecoded | undefined,
   ) {
-    const split = splitAt(before, nowMs);
+    const split = splitAt(before, nowMs, clockMs);
     const { shown, hidden } = split;
+    this.nowMs = nowMs;
+    this.clockMs = clockMs;
     this.base = before.base;
     this.hidden = hidden;
     this.bytesBefore = bytesOf(shown);
@@ -213,6 +263,11 @@ class Editing implements Editable {
     for (const { name, items } of kept) this.items.set(name, items);
     this.hasLost = type !== undefined && kept.length < shown.entries.length;
     if (hidden.length > 0) this.keepHidden();
+
+    this.missed = seen && missedOf(before, value === undefined ? BOTTOM : shown, seen);
+    const missedMs =
+      this.missed?.knownLives.length === 0 ? value && (value.expiresAtMs ?? NEVER) : this.missed?.deadlineMs;
+    this.isKeptByOthers = (missedMs ?? 0) > clockMs;
   }
 
   private keepHidden(): void {
@@ -227,13 +282,34 @@ class Editing implements Editable {
     return this.base && isHidden(this.base.stamp, this.hidden) ? undefined : this.base;
   }
 
+  /** Whether the value is one that these edits have begun. */
+  private get isOwnValue(): boolean {
+    return this.life === this.stamp;
+  }
+
+  /**
+   * Whether the edits would do nothing but end a value that others have kept since: what they leave has expired on
+   * their way. They then count as if they had come first, and change nothing.
+   */
+  get isOvertaken(): boolean {
+    const endsMs = this.isOwnValue ? this.askedMs : (this.value?.expiresAtMs ?? NEVER);
+    return this.isKeptByOthers && endsMs <= this.clockMs;
+  }
+
   /** The state after the edits, and the size of what it shows. */
   finish(): { readonly after: RedisState; readonly bytesAfter: number } {
     const { base, before, stamp } = this;
     const shown = entriesOf(this.items);
     const entries = this.hiddenItems.size === 0 ? shown : joinSorted(entriesOf(this.hiddenItems), shown, byName, both);
-    const context = joinContexts(before.context, contextUpTo(stamp));
-    const after = { base, context, sinceUs: Math.min(before.sinceUs, stamp.timeUs), entries };
+    let context = joinContexts(before.context, contextUpTo(stamp));
+    let sinceUs = Math.min(before.sinceUs, stamp.timeUs);
+    if (this.hasKeptTtl) context = joinContexts(context, contextUpTo(keepTtlDotOf(stamp)));
+    // An expiry may have a second dot.
+    for (const { dot } of this.items.get(EXPIRY) ?? []) {
+      context = joinContexts(context, contextUpTo(dot));
+      sinceUs = Math.min(sinceUs, dot.timeUs);
+    }
+    const after = { base, context, sinceUs, entries };
     return { after, bytesAfter: bytesOf({ base: this.shownBase, entries: shown }) };
   }
 
@@ -245,20 +321,37 @@ class Editing implements Editable {
   }
 
   private applyPlain(edit: Edit): EditResponse {
+    if (edit.kind === "expire") return { status: "done", text: this.expire(edit) ? "1" : "0" };
     const response = applyEdit(this, edit, this.nowMs);
-    if (response.status !== "done" || (edit.kind === "expire" && response.text === "0")) return response;
-    const { value, stamp } = this;
+    if (response.status !== "done") return response;
+    this.hasWritten ||= edit.kind !== "remove";
     if (edit.kind === "put" || edit.kind === "remove") this.editEntries(edit);
     else if (edit.kind === "add") return { status: "done", text: this.add(edit, response.text as string) };
-    else if (edit.kind === "expire" && value !== undefined) this.expire(value.expiresAtMs);
-    else {
-      this.base = value === undefined ? tombstone(stamp) : baseOf(contentOf(value), stamp);
-      this.items.clear();
-      this.hiddenItems.clear();
-      this.undecoded?.dropAll();
-      this.life = stamp;
-    }
+    else if (edit.kind === "set" && edit.keepsExpiry && this.missed !== undefined) this.replaceKeepingTtl();
+    else this.replaceKey(deadlineOfEdit(edit) ?? NEVER);
     return response;
+  }
+
+  /** The expiry that is kept becomes an item, so that it counts as concurrent with one that is on its way. */
+  private replaceKeepingTtl(): void {
+    const atMs = this.value?.expiresAtMs ?? NEVER;
+    const hasExpiry = atMs !== NEVER || this.items.has(EXPIRY);
+    const isInherited = !this.isOwnValue || this.hasKeptTtl;
+    this.replaceKey(this.askedMs);
+    this.hasKeptTtl = isInherited;
+    if (hasExpiry) this.write(EXPIRY, expiryText(atMs));
+  }
+
+  /** Makes the present value the base, which is a string or none. */
+  private replaceKey(askedMs: number): void {
+    const { value, stamp } = this;
+    this.base = value === undefined ? tombstone(stamp) : baseOf(contentOf(value), stamp);
+    this.items.clear();
+    this.hiddenItems.clear();
+    this.undecoded?.dropAll();
+    this.life = stamp;
+    this.askedMs = askedMs;
+    this.hasKeptTtl = false;
   }
 
   private editEntries({ kind, type, entries }: Extract<Edit, { kind: "put" | "remove" }>): void {
@@ -277,10 +370,49 @@ class Editing implements Editable {
     this.life = this.stamp;
   }
 
-  /** Replaces the expiries of all lives that are shown. That of a SET gives way only to one in its own life. */
-  private expire(atMs: number | undefined): void {
+  /** Returns whether the key has a value that meets the edit's condition. */
+  private expire(edit: Expire): boolean {
+    const { value, missed } = this;
+    if (value === undefined) return false;
+    const isMet = mayExpire(value.expiresAtMs, edit);
+    // A PERSIST that finds no expiry is stored too, because one may be on its way.
+    const isNoted = isMet || (missed !== undefined && edit.atMs === undefined && value.expiresAtMs === undefined);
+    if (!isNoted || this.isForEndedValue) return isMet;
+
+    this.askedMs = edit.atMs === undefined ? NEVER : Math.min(edit.atMs, EXPIRY_MS_MAX);
+    const longestMs = Math.max(this.askedMs, missed?.deadlineMs ?? 0);
+    value.expiresAtMs = longestMs === NEVER ? undefined : longestMs;
+    if (longestMs <= this.nowMs) {
+      this.value = undefined;
+      this.replaceKey(this.askedMs);
+    } else if (missed === undefined) this.replaceAllExpiries(longestMs);
+    else this.replaceSeenExpiries(missed, longestMs);
+    return isMet;
+  }
+
+  /**
+   * Whether an expiry was meant for a value that a SET or DEL has ended since. A SET keeps its own expiry. After a DEL,
+   * edits that write to the new value give it theirs, or a limiter's key could stay for ever.
+   */
+  private get isForEndedValue(): boolean {
+    const replacedBy = this.isOwnValue ? undefined : this.missed?.replacedBy;
+    return replacedBy === "set" || (replacedBy === "delete" && !this.hasWritten);
+  }
+
+  /** The expiry of a SET gives way only to one in its own life, so the new one goes there. */
+  private replaceAllExpiries(atMs: number): void {
     const base = this.shownBase;
-    this.write(EXPIRY, atMs?.toString(), base?.expiresAtMs === undefined ? this.life : base.stamp);
+    this.write(EXPIRY, expiryText(atMs), base?.expiresAtMs === undefined ? this.life : base.stamp);
+  }
+
+  /** The missed expiries stay. If they have gone with the value that these edits replace, the new one stands for them. */
+  private replaceSeenExpiries({ expiries, knownLives }: Missed, longestMs: number): void {
+    const { askedMs } = this;
+    if (this.isOwnValue) return this.write(EXPIRY, expiryText(longestMs));
+    const hasLostForGood = askedMs < longestMs && askedMs <= this.clockMs;
+    if (hasLostForGood) return;
+    const own = expiryItemsOf(this.stamp, askedMs, knownLives.length > 0 ? knownLives : [this.life], this.shownBase);
+    this.replace(EXPIRY, [...expiries, ...own].sort(byDot));
   }
 
   private write(name: string, text: string | undefined, life = this.life): void {
@@ -355,16 +487,20 @@ function isBlind(op: Op): boolean {
 }
 
 /** The edits of any change; undefined for JSON that is no value. */
-export function editsOf(state: RedisState, { op, context, stamp }: StampedChange): Omit<EditRedis, "kind"> | undefined {
+export function editsOf(state: RedisState, change: StampedChange): Edits | undefined {
+  const { op, context, stamp } = change;
   const nowMs = Math.floor(stamp.timeUs / 1000);
-  // A new life begins at the stamp, and would overlap with one that has expired only by the coordinator's clock.
-  if (op.kind === "edit-redis") return op.nowMs <= nowMs ? op : { nowMs, edits: op.edits };
+  if (op.kind === "edit-redis") {
+    // A new life begins at the stamp, and would overlap with one that has expired only by the coordinator's clock.
+    const judgedMs = Math.min(op.nowMs, nowMs);
+    return { edits: op.edits, nowMs: judgedMs, clockMs: Math.max(judgedMs, change.nowMs ?? nowMs), seen: op.seen };
+  }
   if (op.kind !== "put") {
     // As in a register, a delete with a context leaves a key that has changed since.
     const seen = lastStampOf(context);
     const last = lastStamp(state);
     const hasChanged = seen !== undefined && last !== undefined && compareStamps(last, seen) > 0;
-    return { nowMs, edits: hasChanged ? [] : [{ kind: "delete" }] };
+    return { nowMs, clockMs: nowMs, edits: hasChanged ? [] : [{ kind: "delete" }] };
   }
   const value = valueIn(op);
   if (value === undefined) return undefined;
@@ -373,7 +509,11 @@ export function editsOf(state: RedisState, { op, context, stamp }: StampedChange
     type === "string"
       ? { kind: "set", text: entries.get("") as string, expiresAtMs, keepsExpiry: false, returnsOld: false }
       : { kind: "put", type, entries: [...entries] };
-  return { nowMs, edits: [{ kind: "delete" }, put, { kind: "expire", atMs: expiresAtMs, when: "none" }] };
+  return {
+    nowMs,
+    clockMs: nowMs,
+    edits: [{ kind: "delete" }, put, { kind: "expire", atMs: expiresAtMs, when: "none" }],
+  };
 }
 
 export interface Changed extends ChangeResponses {
@@ -393,7 +533,12 @@ const CHANGED = new WeakMap<StampedChange, Changed>();
 function changed(before: RedisState, change: StampedChange): Changed {
   const known = CHANGED.get(change);
   if (known?.before === before) return known;
-  const made = applyEdits(before, editsOf(before, change) ?? { nowMs: 0, edits: [] }, change.stamp, undefined);
+  const made = applyEdits(
+    before,
+    editsOf(before, change) ?? { nowMs: 0, clockMs: 0, edits: [] },
+    change.stamp,
+    undefined,
+  );
   CHANGED.set(change, made);
   return made;
 }
@@ -405,17 +550,18 @@ function responsesTo(before: RedisState, change: StampedChange): Changed {
   return made;
 }
 
-export function applyEdits(
-  before: RedisState,
-  { nowMs, edits }: Omit<EditRedis, "kind">,
-  stamp: Stamp,
-  undecoded: Undecoded | undefined,
-): Changed {
-  const editing = new Editing(before, stamp, nowMs, undecoded);
+export function applyEdits(before: RedisState, toMake: Edits, stamp: Stamp, undecoded: Undecoded | undefined): Changed {
+  const { edits, seen } = toMake;
+  const start = seen === undefined ? before : withLongestWinning(before, stamp);
+  let editing = new Editing(start, stamp, toMake, undecoded);
   const responses = withoutRepeats(
     edits,
     edits.map((edit) => editing.apply(edit)),
   );
+  if (editing.isOvertaken) {
+    undecoded?.restore();
+    editing = new Editing(start, stamp, toMake, undecoded);
+  }
   const { after, bytesAfter } = editing.finish();
   return { before, after, bytesBefore: editing.bytesBefore, bytesAfter, responses, hasLost: editing.hasLost };
 }
@@ -443,8 +589,8 @@ export function sizeRefusal(
   bytes: number,
   { stateBytesMax }: GrowthLimits,
 ): OpRefusal | undefined {
-  // A full key may still get an expiry.
-  if (bytes <= stateBytesMax || bytes <= bytesBefore + (isExpire(op) ? 2 * ITEM_BYTES : 0)) return undefined;
+  // A full key may still get an expiry, which has up to two items.
+  if (bytes <= stateBytesMax || bytes <= bytesBefore + (isExpire(op) ? 4 * ITEM_BYTES : 0)) return undefined;
   const detail = `the key would have ${bytes} bytes; at most ${stateBytesMax} are allowed (stateBytesMax): ${ceilingRemedy("redis")}`;
   return { kind: "too-large", detail };
 }
@@ -507,5 +653,6 @@ export const redis: Lattice<RedisState> = {
   isBlind,
   supersedes,
   baseStamp: ({ base }) => base?.stamp,
+  seenIn,
   responsesTo,
 };

@@ -1,7 +1,9 @@
 /** Edits of merged Redis keys, and what clients see of states. */
 import assert from "node:assert/strict";
+import type { Context } from "../../../../src/core/crdt/causal-context.js";
 import { redis } from "../../../../src/core/crdt/redis/redis.js";
 import type { AnyEdit } from "../../../../src/core/crdt/redis/redis-dependent-edits.js";
+import { deadlineOf, seenIn } from "../../../../src/core/crdt/redis/redis-expiry.js";
 import type { RedisState } from "../../../../src/core/crdt/redis/redis-state.js";
 import { type Edit, valueIn } from "../../../../src/core/crdt/redis/redis-value.js";
 import { at, changeOf } from "../arbitraries.js";
@@ -24,12 +26,15 @@ export const hset = (field: string, text: string): Edit => ({ kind: "put", type:
 export const hincr = (name: string, by: number): Edit => ({ kind: "add", type: "hash", name, by: String(by) });
 export const zincr = (by: number): Edit => ({ kind: "add", type: "zset", name: "m", by: String(by) });
 
-/** The change of an owner at a time in milliseconds. */
-export const changeAt = (nowMs: number, owner: number, edits: readonly AnyEdit[]) =>
-  changeOf({ kind: "edit-redis", nowMs, edits }, at(nowMs * 1000, BigInt(owner)));
+/** The change of an owner at a time in milliseconds. Without `seen`, it is one of 0.12.0. */
+export const changeAt = (nowMs: number, owner: number, edits: readonly AnyEdit[], seen?: Context) =>
+  changeOf({ kind: "edit-redis", nowMs, edits, seen }, at(nowMs * 1000, BigInt(owner)));
 
-export const edit = (state: RedisState, nowMs: number, owner: number, ...edits: AnyEdit[]) =>
-  mutate(state, changeAt(nowMs, owner, edits));
+/** An edit whose writer has read the state that it changes. Like a coordinator, it tells that only with an expiry. */
+export function edit(state: RedisState, nowMs: number, owner: number, ...edits: AnyEdit[]): RedisState {
+  const hasExpiry = deadlineOf({ edits }) !== undefined;
+  return mutate(state, changeAt(nowMs, owner, edits, hasExpiry ? seenIn(state) : undefined));
+}
 
 export function valueAt(state: RedisState, nowMs: number) {
   const [content] = redis.view(state, nowMs).contents;

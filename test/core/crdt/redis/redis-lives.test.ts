@@ -4,6 +4,7 @@ import { test } from "node:test";
 import * as fc from "fast-check";
 import { DEFAULT_LIMITS } from "../../../../src/core/config/limits.js";
 import { redis } from "../../../../src/core/crdt/redis/redis.js";
+import { seenIn } from "../../../../src/core/crdt/redis/redis-expiry.js";
 import type { RedisState } from "../../../../src/core/crdt/redis/redis-state.js";
 import type { Edit } from "../../../../src/core/crdt/redis/redis-value.js";
 import { latticeNamed } from "../../../../src/core/crdt/registry.js";
@@ -153,7 +154,8 @@ test("keys that keep expiring have the same bytes and values, whether they are d
     const owners = [bottom, bottom];
     for (const [index, [owner, edits, ttlMs, chance]] of all.entries()) {
       const [own, other] = [owners[owner], owners[1 - owner]] as [RedisState, RedisState];
-      const change = changeAt(index + 1, owner + 1, ttlMs === 0 ? edits : [...edits, expire(index + 1 + ttlMs)]);
+      const seen = chance === 1 ? undefined : seenIn(chance === 2 ? other : own);
+      const change = changeAt(index + 1, owner + 1, ttlMs === 0 ? edits : [...edits, expire(index + 1 + ttlMs)], seen);
       checkChangeInBytes(redis, own, change, { ...DEFAULT_LIMITS, stateBytesMax });
       const after = redis.mutate(own, change);
       assert.deepEqual(encode(merge(own, after)), encode(after));

@@ -6,6 +6,7 @@ import { DEFAULT_LIMITS } from "../../../../src/core/config/limits.js";
 import type { Op } from "../../../../src/core/crdt/operation.js";
 import { redis } from "../../../../src/core/crdt/redis/redis.js";
 import { type AnyEdit, withRepeats } from "../../../../src/core/crdt/redis/redis-dependent-edits.js";
+import { seenIn } from "../../../../src/core/crdt/redis/redis-expiry.js";
 import type { RedisState } from "../../../../src/core/crdt/redis/redis-state.js";
 import {
   applyEdit,
@@ -29,6 +30,7 @@ const number = fc.constantFrom("1", "-3", "20");
 const time = fc.option(fc.integer({ min: 1, max: 60 }), { nil: undefined });
 const anyEdit: fc.Arbitrary<Edit> = fc.oneof(
   fc.tuple(fc.constantFrom("7", "x"), time).map(([text, atMs]) => set(text, atMs)),
+  fc.constant<Edit>({ kind: "set", text: "9", expiresAtMs: undefined, keepsExpiry: true, returnsOld: false }),
   fc.constant(DEL),
   fc.record({ kind: fc.constant("expire"), atMs: time, when: fc.constantFrom(...EXPIRE_WHEN) }),
   {
@@ -55,7 +57,12 @@ const putOf = (text: string, expiresAtMs?: number, contentType = "text/plain"): 
   expiresAtMs,
 });
 const op: fc.Arbitrary<Op> = fc.oneof(
-  { weight: 6, arbitrary: edits.map((edits): Op => ({ kind: "edit-redis", nowMs: 20, edits })) },
+  {
+    weight: 6,
+    arbitrary: fc
+      .tuple(edits, fc.option(context, { nil: undefined }))
+      .map(([edits, seen]): Op => ({ kind: "edit-redis", nowMs: 20, edits, seen })),
+  },
   time.map((atMs) => putOf("7", atMs)),
   fc.constant(putOf('{"type":"set","entries":[["a",""]]}', undefined, VALUE_JSON)),
   fc.constant<Op>({ kind: "delete" }),
@@ -63,18 +70,20 @@ const op: fc.Arbitrary<Op> = fc.oneof(
 
 /**
  * All states of three owners that edit a key and hear of each other at random. No stamp comes twice, as in a cluster: states
- * of different histories cannot meet.
+ * of different histories cannot meet. Most writers have read one of the owners, and the others are of 0.12.0.
  */
 async function history(seed: number): Promise<RedisState[]> {
-  const step = fc.tuple(fc.nat(2), fc.oneof({ weight: 2, arbitrary: op }, fc.nat(2)));
+  const step = fc.tuple(fc.nat(2), fc.oneof({ weight: 2, arbitrary: op }, fc.nat(2)), fc.nat(3));
   const owners = [bottom, bottom, bottom];
   const steps = await fc.sample(step, { seed, numRuns: 40 });
-  return steps.map(([owner, what], index) => {
+  return steps.map(([owner, what, readFrom], index) => {
     const own = owners[owner] as RedisState;
     const nowMs = index + 1;
     const actor = BigInt(3 * seed + owner);
+    const read = owners[readFrom];
+    const timed = (made: Op) => ("nowMs" in made ? { ...made, nowMs, seen: read && seenIn(read) } : made);
     if (typeof what === "number") owners[owner] = merge(own, owners[what] as RedisState);
-    else owners[owner] = mutate(own, changeOf("nowMs" in what ? { ...what, nowMs } : what, at(nowMs * 1000, actor)));
+    else owners[owner] = mutate(own, changeOf(timed(what), at(nowMs * 1000, actor)));
     return owners[owner] as RedisState;
   });
 }
@@ -99,14 +108,14 @@ test("GETEX answers the string that gets its expiry, and a large one only once",
 });
 
 test("one edit after the other, at any owner, gives the value and the answers of a single copy", async () => {
-  const steps = fc.array(fc.tuple(fc.integer({ min: 1, max: 3 }), edits), { maxLength: 25, size: "max" });
+  const steps = fc.array(fc.tuple(fc.integer({ min: 1, max: 3 }), edits, fc.boolean()), { maxLength: 25, size: "max" });
   const property = fc.property(steps, (all) => {
     const single: Editable = { value: undefined };
     let merged = bottom;
-    for (const [index, [owner, some]] of all.entries()) {
+    for (const [index, [owner, some, hasRead]] of all.entries()) {
       const nowMs = index + 1;
       single.value = unlessExpired(single.value, nowMs);
-      const change = changeAt(nowMs, owner, some);
+      const change = changeAt(nowMs, owner, some, hasRead ? seenIn(merged) : undefined);
       const responses = some.map((each) => applyEdit(single, each, nowMs));
       assert.deepEqual(redis.responsesTo?.(merged, change).responses, responses);
       merged = redis.decode(redis.encode(merge(merged, mutate(merged, change))));
@@ -235,6 +244,10 @@ test("the stored form never changes", () => {
     ],
     [
       edit(edit(bottom, 1, 1, set("5")), 2, 2, incr(-7), expire(5000)),
+      "091e010000000000000003e800000000000000010a746578742f706c61696e350300000000000000010000000000000002000000010000000000000000000003e803000001e80702e70700e80702650101e8070000053530303000026e0101e8070000000101e807032d37",
+    ],
+    [
+      mutate(edit(bottom, 1, 1, set("5")), changeAt(2, 2, [incr(-7), expire(5000)])),
       "091e010000000000000003e800000000000000010a746578742f706c61696e35020000000000000001000000000000000200000000000003e802000001e80700e80702650101e8070000053530303000026e0101e8070000000101e807032d37",
     ],
     [
