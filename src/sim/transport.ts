@@ -16,7 +16,7 @@ import { DEFAULT_LIMITS } from "../core/config/limits.js";
 import type { Lane, NodeId, Transport } from "../core/ports.js";
 import { LaneQueue, laneBytes } from "../core/rpc/lanes.js";
 import { assert } from "../util/assert.js";
-import { copyOf } from "../util/bytes.js";
+import { asBuffer, copyOf } from "../util/bytes.js";
 import { fraction, type Random } from "../util/seeded-random.js";
 import type { Event, SimClock } from "./clock.js";
 
@@ -70,6 +70,8 @@ export class SimNetwork {
   private readonly ports = new Map<NodeId, SimPort>();
   private readonly cuts = new Map<NodeId, Set<NodeId>>();
   private readonly slowness = new Map<NodeId, number>();
+  /** The delays of frames that are to be held back, by a text that only they contain. */
+  private readonly heldBack = new Map<string, number>();
   /** When a process will have handled everything that has arrived. */
   private readonly busyUntilMs = new Map<SimPort, number>();
   /** Packets that arrived at a paused node, in order of arrival. */
@@ -143,14 +145,31 @@ export class SimNetwork {
     for (const packet of joined(packets)) this.clock.after(0, () => this.arrive(packet));
   }
 
+  /** Lets the next frame that contains this text leave so much later. The returned function takes that back. */
+  holdBack(text: string, delayMs: number): () => void {
+    this.heldBack.set(text, delayMs);
+    return () => void this.heldBack.delete(text);
+  }
+
+  private isHeldBack(from: SimPort, to: SimPort, frame: Uint8Array): boolean {
+    for (const [text, delayMs] of this.heldBack) {
+      if (!asBuffer(frame).includes(text)) continue;
+      this.heldBack.delete(text);
+      this.clock.after(delayMs, () => this.travel({ from, to, frames: [frame] }));
+      return true;
+    }
+    return false;
+  }
+
   /** Sends frames that a port has released together. */
-  depart(from: SimPort, to: NodeId, frames: readonly Uint8Array[]): void {
-    this.statistics.sent += frames.length;
+  depart(from: SimPort, to: NodeId, all: readonly Uint8Array[]): void {
+    this.statistics.sent += all.length;
     const port = this.ports.get(to);
     if (port === undefined) {
-      this.lose(frames);
+      this.lose(all);
       return;
     }
+    const frames = this.heldBack.size === 0 ? all : all.filter((frame) => !this.isHeldBack(from, port, frame));
     if (frames.length === 1) return this.travel({ from, to: port, frames });
     let first = 0;
     for (let next = 1; next <= frames.length; next++) {

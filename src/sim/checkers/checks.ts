@@ -35,6 +35,7 @@ export const CHECKS = {
   wholeEdit: "maps: an edit is seen whole",
   redisKept: "Redis keys: a write stays until its deadline",
   redisExpired: "Redis keys: an expired write stays away",
+  redisDeadline: "Redis keys: an expiry replaces those that its writer has seen, and no others",
   expiringKept: "counters, sets and maps: a change stays until its deadline",
   expiringGone: "counters, sets and maps: an expired change stays away, and a replay extends nothing",
   sessionReads: "sessions: an answer has all that the session has read or written",

@@ -3,6 +3,10 @@ import { REDIS_SEEDS_FROM } from "../../../src/sim/script/draw-redis.js";
 import type { Mutant } from "./mutant.js";
 
 const REDIS = "core/crdt/redis/redis.js";
+const REDIS_LIVES = "core/crdt/redis/redis-lives.js";
+const EXPIRY = "core/crdt/redis/redis-expiry.js";
+const SEEN_EXPIRIES = "core/coordinator/seen-expiries.js";
+const LATE_EXPIRIES = "core/coordinator/late-expiry.test";
 const SURPLUS = "core/crdt/lives/surplus.js";
 const ENDS = "core/repair/collection/expired-lives.js";
 const CHANGE = "core/crdt/lives/life-change.js";
@@ -17,13 +21,51 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
       {
         file: REDIS,
         find: "return { before, after, bytesBefore",
-        replace: "return { before, after: splitAt(after, nowMs).shown, bytesBefore",
+        replace: "return { before, after: splitAt(after, toMake.nowMs).shown, bytesBefore",
       },
       { file: "core/crdt/registry.js", find: "packedRedis(PACKED_BYTES_MIN)", replace: "packedRedis(Infinity)" },
     ],
     firstSeed: REDIS_SEEDS_FROM,
     // A majority must be able to extend a key without one replica.
     needs: ({ shape, swarm }) => shape.nodes === 3 && shape.replication === 3 && swarm.length <= 6,
+  },
+  {
+    name: "late-expiry-replaces-all",
+    defect: "an expiry of a Redis key replaces those that its writer has not seen",
+    edits: [{ file: EXPIRY, find: "({ dot }) => !covers(seen, dot)", replace: "() => false" }],
+    firstSeed: REDIS_SEEDS_FROM,
+    killedBy: [LATE_EXPIRIES, "arrives after its timeout"],
+  },
+  {
+    name: "expiry-never-shortens",
+    defect: "an expiry of a Redis key leaves those that its writer has seen",
+    edits: [{ file: EXPIRY, find: "({ dot }) => !covers(seen, dot)", replace: "() => true" }],
+    firstSeed: REDIS_SEEDS_FROM,
+    killedBy: [LATE_EXPIRIES, "cut off shortens a key"],
+  },
+  {
+    name: "last-expiry-wins",
+    defect: "of the expiries that two replicas have given a Redis key, the last one wins",
+    edits: [{ file: REDIS_LIVES, find: "all.length < 2 || hasMark(state)", replace: "all.length < 2" }],
+    killedBy: [LATE_EXPIRIES, "the longest expiry of both sides wins"],
+  },
+  {
+    name: "stored-deadline-changes",
+    defect: "a Redis key with concurrent expiries of an earlier release gets the longest of them",
+    edits: [{ file: REDIS_LIVES, find: "all.length < 2 || hasMark(state)", replace: "true" }],
+    killedBy: ["core/crdt/redis/redis-expiry.test", "keep their deadline"],
+  },
+  {
+    name: "expiry-without-reading-its-replica",
+    defect: "an expiry of a Redis key cannot shorten one that only its replica has",
+    edits: [{ file: SEEN_EXPIRIES, find: "this.sources.has(replica)", replace: "true" }],
+    killedBy: [LATE_EXPIRIES, "only its replica has"],
+  },
+  {
+    name: "longest-expiry-beside-previous-release",
+    defect: "the longest expiry of a Redis key wins while a member lets the last one win",
+    edits: [{ file: SEEN_EXPIRIES, find: "deps.clusterVersion.has(13)", replace: "true" }],
+    killedBy: [LATE_EXPIRIES, "until all members run this release"],
   },
   {
     name: "expired-lives-pile-up",
