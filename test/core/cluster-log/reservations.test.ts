@@ -1,6 +1,7 @@
 /** A write that races with the creation of its bucket is readable afterwards, or one of the two is refused. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import { Problem } from "../../../src/api/problem.js";
 import type { ProgressReports } from "../../../src/core/cluster-log/next-command.js";
 import { type BucketConfig, DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
@@ -41,9 +42,9 @@ class Scene extends SimCluster {
       const command = creation(edge, view, name, { ...this.config.defaults, ...changes });
       return command instanceof Problem ? command : confirmed(edge, view, command);
     });
-    const running = Symbol();
-    for (const deadline = new Deadline(); (await Promise.race([decided, running])) === running; deadline.check())
-      this.clock.step();
+    // The creator takes all steps that it can before the simulated time goes on.
+    const isRunning = () => Promise.race([decided.then(() => false), setImmediate(true)]);
+    for (const deadline = new Deadline(); await isRunning(); deadline.check()) this.clock.step();
     const result = await decided;
     return result instanceof Problem ? result : undefined;
   }
