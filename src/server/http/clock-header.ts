@@ -7,14 +7,17 @@ import type { Edge } from "../edge/edge.js";
 
 const NO_HEADER: readonly string[] = [];
 
-/** The header for the response to this attempt, as a name and a value. Most responses need none. */
+/** The headers for the response to this attempt, as names and values. Most responses need none. */
 export function clockHeader(
   edge: Edge,
   attempt: Attempt | undefined,
   hasFailed: boolean,
   early?: WriteOutcome,
 ): readonly string[] {
-  // A stamp that was a little ahead is worth a correction too, by the time before its write has waited.
-  const clockMs = (early?.ok ? early.clockMs : undefined) ?? (attempt && edge.node.clockForClient(attempt, hasFailed));
+  // A write that has waited for its stamp gets the exact time. By whole milliseconds, the next ones might wait too.
+  const arrivedMs = early?.ok ? early.clockMs : undefined;
+  if (arrivedMs !== undefined)
+    return ["Murmur-Clock", String(Math.floor(arrivedMs)), "Murmur-Arrived", String(Math.floor(arrivedMs * 1000))];
+  const clockMs = attempt && edge.node.clockForClient(attempt, hasFailed);
   return clockMs === undefined ? NO_HEADER : ["Murmur-Clock", String(Math.floor(clockMs))];
 }

@@ -120,6 +120,15 @@ test("a put at ONE wins over one that has just ended, although the copy of that 
     assert.match(trace, endsWith("b1"));
 });
 
+test("lone puts at ONE stop waiting for their timestamps, wherever in a millisecond they begin", async () => {
+  const calls = Array.from({ length: 30 }, () => call("put", { level: "ONE", afterMs: 100 }));
+  const programs = [{ caller: "client", datacenter: "dc1", calls }] as const;
+  const { history } = await simulate({ ...CALM, commitMs: 0.05, offsetsMs: [0, 0, 0], faults: [], programs });
+  const tookMs = history.entries.flatMap(({ kind, beganMs, endedMs }) => (kind === "write" ? endedMs - beganMs : []));
+  const waited = tookMs.filter((ms) => ms > 1.1 * Math.min(...tookMs));
+  assert.ok(tookMs.length === 30 && waited.length <= 2, `${waited.length} puts have waited`);
+});
+
 for (const offsetsMs of [
   [0, 0, 150],
   [90, 0, -90],

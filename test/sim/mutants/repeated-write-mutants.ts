@@ -19,7 +19,10 @@ export const REPEATED_WRITE_MUTANTS: readonly Mutant[] = [
     name: "write-with-id-is-stamped-ahead",
     defect: "a register's write with an idempotency key gets a stamp from the future after a restart",
     killedBy: [FINISHED_CALLS, "a put with an idempotency key at a node whose stamps are ahead"],
-    edits: [{ file: "core/replica/hybrid-clock.js", find: "onStamp(isUsable ?", replace: "onStamp(stamp ?" }],
+    edits: [
+      { file: "core/replica/hybrid-clock.js", find: "onStamp(isUsable ?", replace: "onStamp(stamp ?" },
+      { file: COMMIT_WAIT, find: "!hybridClock.isAhead", replace: "true" },
+    ],
   },
   {
     name: "call-begins-with-its-repetition",
