@@ -74,7 +74,7 @@ export class LossHistory implements Losses {
 
   /**
    * A request that began at `begunMs` has succeeded. It may have counted a disk that was lost meanwhile. If that node runs
-   * again, it may have copied the key from the others before they had the write (docs/guarantees.md).
+   * again, it may have copied the key from the others before they had the write (docs/reference/rare-problems.md).
    */
   onAcknowledged(key: number, begunMs: number): void {
     const { cluster } = this;

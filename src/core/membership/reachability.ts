@@ -92,7 +92,9 @@ export class Reachability {
 
   /** For how long this node has been running with working links to all its peers, so that it got what they sent. */
   get inTouchMs(): number {
-    return this.down.size > 0 ? 0 : this.world.clock.nowMs() - this.outOfTouchMs;
+    const nowMs = this.world.clock.nowMs();
+    const isOverdue = ({ askedMs = nowMs }: Path) => nowMs - askedMs > this.limits.pingIntervalMs;
+    return this.down.size > 0 || this.outstanding.values().some(isOverdue) ? 0 : nowMs - this.outOfTouchMs;
   }
 
   /** Whether the link to a peer keeps breaking. Only reports depend on that: requests use the link whenever it is up. */

@@ -316,10 +316,11 @@ for (const type of TYPES) {
   test(`a stale replica does not bring back the expired value that has followed the delete of a ${type}`, () => {
     const cluster = new StaleCluster(type);
     cluster.change("n1", marking(type, 0, cluster.after(60_000)), { level: "ALL" });
-    cluster.breakLink("n1", "n3");
+    // The value expires before n3 takes n1 for down.
+    cluster.network.cut("n1", "n3");
     cluster.change("n1", DELETE);
     cluster.change("n1", marking(type, 1, cluster.after(1000)));
-    cluster.run(1500);
+    cluster.run(1050);
     const { value } = cluster.change("n3", marking(type, 2, cluster.after(60_000)));
     const alone = new StaleCluster(type).change("n1", marking(type, 2)).value;
     assert.deepEqual([value, cluster.value], [alone, alone]);
