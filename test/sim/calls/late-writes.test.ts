@@ -78,12 +78,12 @@ for (const [how, fate] of Object.entries(DELAYS)) {
 }
 
 /** The first write of an update is applied, and its connection breaks after `breaksAfterMs`. Others go on meanwhile. */
-async function updateThroughOutage(breaksAfterMs: number, retry: Fate = {}) {
+async function updateThroughOutage(breaksAfterMs: number) {
   let result = { outcome: "", balance: 0, requests: 0 };
   await inSite(async (site, callerOf) => {
     const [far, near] = [await callerOf(0), await callerOf()];
     await near.bucket.put("ada", 100);
-    const requests = far.harm({}, { responseMs: NEVER_MS, breaksAfterMs }, retry);
+    const requests = far.harm({}, { responseMs: NEVER_MS, breaksAfterMs });
     const outcome = far.bucket.update("ada", takeTen, { timeoutMs: 2 * MINUTE_MS }).then(
       () => "ok",
       ({ code, mayHaveApplied }: MurmurError) => `${code}, ${mayHaveApplied ? "unknown" : "not applied"}`,
@@ -105,10 +105,19 @@ test("an update is still retried shortly before its key may be forgotten", async
   assert.deepEqual(await updateThroughOutage(28_000), { outcome: "ok", balance: 90, requests: 3 });
 });
 
-test("a retry that is sent in time, but arrives when its key may be forgotten, is refused", async () => {
-  const result = await updateThroughOutage(28_000, { requestMs: 7000 });
-  assert.deepEqual(result, { outcome: "timeout, unknown", balance: 90, requests: 3 });
-});
+test("a retry that is sent in time, but arrives when its key may be forgotten, is refused", () =>
+  inSite(async (site, callerOf) => {
+    const [far, near] = [await callerOf(0), await callerOf()];
+    const requests = far.harm({ responseMs: NEVER_MS, breaksAfterMs: 28_000 }, { requestMs: 7000 });
+    const put = far.bucket.put("ada", 1, { timeoutMs: 2 * MINUTE_MS }).catch((error: MurmurError) => error);
+    await site.time.sleep(31_000);
+    await near.bucket.put("ada", 2);
+    await keepBusy(near, "ada");
+
+    const { code, mayHaveApplied } = (await put) as MurmurError;
+    assert.deepEqual([code, mayHaveApplied, requests.count], ["timeout", true, 2]);
+    assert.equal((await near.bucket.get("ada")).value, 2);
+  }));
 
 test("a call with a very long timeout leaves a silent node while a retry is still safe", () =>
   inSite(async (site, callerOf) => {
