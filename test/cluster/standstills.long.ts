@@ -1,20 +1,23 @@
 /** Writes of all protocols that lie in the sockets of a real node while it is suspended. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { after, before, type TestContext, test } from "node:test";
+import { connect as connectTls } from "node:tls";
 import { DynamoDBClient, PutItemCommand } from "@aws-sdk/client-dynamodb";
 import { Redis } from "ioredis";
 import { createClient } from "redis";
 import { MurmurClient } from "../../src/client/client.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
+import { makeAuthority, makeCertificate } from "../certificates.js";
 import { eventually } from "../eventually.js";
 import { DETECTS_FAILURES, PATIENCE_MS } from "../patience.js";
 import { startCluster } from "../patient-cluster.js";
 import { RawDynamo, tableNamed } from "../server/dynamodb/tables-harness.js";
-import { encoded, RawClient } from "../server/redis/harness.js";
+import { encoded, folderFor, nodeFor, RawClient } from "../server/redis/harness.js";
 
-const SILENCE_MS = 2000;
+const SILENCE_MS = 3000;
 const PACE = { ...DETECTS_FAILURES, peerSilenceMsMax: SILENCE_MS, headersDeadlineMs: 3 * PATIENCE_MS };
 
 let cluster: TestCluster;
@@ -33,7 +36,7 @@ const portOf = (node: string, of = cluster) => Number(new URL(of.node(node).url)
 async function standStill(atStart: () => unknown, atEnd: () => unknown = () => {}, of = cluster): Promise<void> {
   await of.pause("n1");
   await atStart();
-  const untilMs = performance.now() + 1.5 * SILENCE_MS;
+  const untilMs = performance.now() + 1.25 * SILENCE_MS;
   await eventually(() => performance.now() > untilMs);
   await atEnd();
   await of.heal();
@@ -127,9 +130,9 @@ test("reads, fresh writes, and later writes on idle connections are served", asy
   await standStill(
     () => {
       replies = readingRedis.pipeline(["PING", "ECHO a"]);
-      return reading.send("GET", "/v1/buckets/plain/keys/none?r=ONE");
+      return reading.send("GET", "/v1/buckets/plain/keys/none");
     },
-    () => dated.send("PUT", "/v1/buckets/plain/keys/fresh?w=ONE", "1", { "Murmur-Sent": Date.now() * 1000 }),
+    () => dated.send("PUT", "/v1/buckets/plain/keys/fresh", "1", { "Murmur-Sent": Date.now() * 1000 }),
   );
 
   assert.deepEqual([await reading.statuses(), await dated.statuses(), await replies], [[404], [204], ["+PONG", "a"]]);
@@ -261,4 +264,28 @@ test("a node without peers makes the writes that have waited, but no FLUSHDB", a
   };
   await standStill(send, () => {}, alone);
   assert.match(String(await replies), /^1,-(PIPELINED )?TRYAGAIN .*stood still.*,1$/);
+});
+
+test("behind TLS too, only the input that has waited is late", async (context) => {
+  const folder = folderFor(context);
+  await makeAuthority(folder);
+  const tls = await makeCertificate(folder, "n1");
+  const { port } = await nodeFor(
+    context,
+    `security: ${JSON.stringify({ tls })}\nlimits: { peerSilenceMsMax: ${SILENCE_MS} }`,
+  );
+  const open = async () => {
+    const client = new RawClient(connectTls({ port, host: "127.0.0.1", ca: readFileSync(tls.ca) }));
+    context.after(() => client.socket.destroy());
+    await client.expect(["FLUSHDB", "+OK"]);
+    return client;
+  };
+  const [waiting, idle] = [await open(), await open()];
+
+  // The node runs in this process.
+  const reply = waiting.ask("FLUSHDB");
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1.25 * SILENCE_MS);
+  assert.match(String(await reply), /^-TRYAGAIN .*stood still/);
+  await idle.expect(["PING", "+PONG"], ["FLUSHDB", "+OK"]);
+  await open();
 });

@@ -22,6 +22,12 @@ export class PeerSurvey implements PeersApi {
     return this.ring.members.map(({ id }) => ({ node: id, isUp: this.network.peers.isAlive(id) }));
   }
 
+  ping(node: NodeId, timeoutMs: number, onAcked: () => void): void {
+    const { turn, network } = this;
+    if (!network.peers.isAlive(node)) return;
+    turn.run(() => network.peers.ping(node, timeoutMs, (isAcked) => isAcked && turn.afterwards(onAcked)));
+  }
+
   ask(node: NodeId, question: PeerQuestion, timeoutMs: number, done: (response: PeerResponse) => void): void {
     const { turn, network } = this;
     const { peers } = network;
