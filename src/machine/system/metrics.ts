@@ -268,7 +268,7 @@ const REPAIR: Metrics = {
     end: "complete, failed",
   }),
   murmur_partitions_lost: gauge(
-    "Partitions in which writes may be lost, because too many disks were replaced at once.",
+    "Partitions in which writes may be lost, because too many disks were replaced or corrupt at once.",
     {
       owners: "majority, all: how many of the replicas had an empty disk",
     },
