@@ -22,6 +22,8 @@ export interface Clients {
   readonly db: MurmurClient;
   /** Makes a further client, which is closed at the end. */
   newClient(): MurmurClient;
+  /** A client for each node, which uses only that one. */
+  readonly pinned: readonly MurmurClient[];
   /** One of several connections to one node, in turns. */
   redis(): Redis;
   readonly keep: Keep;
@@ -123,6 +125,53 @@ async function prepareWatchedPut({ db, newClient, keep }: Clients, keys: number,
   };
 }
 
+/** Changes one key through all nodes in turn, so that its replicas usually hold changes that a coordinator has not seen. */
+function contended(
+  name: string,
+  sizes: readonly number[],
+  prepare: (db: MurmurClient, size: number, key: string) => Promise<unknown>,
+  change: (db: MurmurClient, key: string, serial: number, size: number) => Promise<unknown>,
+): Case {
+  return {
+    name: `contended/${name}`,
+    sizes,
+    inFlight: POPULAR_IN_FLIGHT,
+    async prepare({ db, pinned }, size, row) {
+      await prepare(db, size, row);
+      return (serial) => change(pinned[serial % pinned.length] as MurmurClient, row, serial, size);
+    },
+  };
+}
+
+const incrementWithId = (db: MurmurClient, key: string) => db.bucket("counters").add(key, 1, { idempotencyKey: true });
+
+const CONTENDED_CASES: readonly Case[] = [
+  contended(
+    "counter",
+    [1],
+    (db, _, key) => db.bucket("counters").add(key, 0),
+    (db, key) => db.bucket("counters").add(key, 1),
+  ),
+  contended(
+    "counter-with-ids",
+    [10_000],
+    (db, ids, key) => fillInParts(ids, (names) => Promise.all(names.map(() => incrementWithId(db, key)))),
+    incrementWithId,
+  ),
+  contended(
+    "set",
+    [10, 100_000],
+    (db, size, key) => fillInParts(size, (names) => db.bucket("sets").addTo(key, names, MINIMAL)),
+    (db, key, serial, size) => db.bucket("sets").addTo(key, nameOf(serial % size), MINIMAL),
+  ),
+  contended(
+    "field",
+    [1, 10],
+    (db, _, key) => db.bucket("maps").editMap(key, { set: { [nameOf(0)]: 0 } }),
+    (db, key, serial, size) => db.bucket("maps").editMap(key, { set: { [nameOf(serial % size)]: serial } }),
+  ),
+];
+
 const CLIENT_CASES: readonly Case[] = [
   { name: "client/watched-put", sizes: [1, 100, 5000], prepare: prepareWatchedPut },
   {
@@ -169,6 +218,7 @@ const CLIENT_CASES: readonly Case[] = [
 
 export const CASES: readonly Case[] = [
   ...CLIENT_CASES,
+  ...CONTENDED_CASES,
   ...onCollection("hget", "HSET", async (redis, { key, name }) => expect((await redis.hget(key, name)) === "1")),
   ...onCollection("hscan-10", "HSET", (redis, { key }) => redis.hscan(key, 0, "COUNT", 10)),
   ...onCollection("whole-hscan", "HSET", wholeScan),

@@ -67,13 +67,15 @@ async function armsOf(keep: Keep, build: Build, cases: readonly SizedCase[]): Pr
   const cluster = await benchCluster(keep, { nodes: NODES, ...CLUSTER }, build);
   const store: Contender = { name: build.name, pids: pidsOf(cluster), warmUpMs: NODE_WARM_UP_MS };
   const Client = await clientIn(build);
-  const newClient = () => keep(new Client({ nodes: cluster.urls, hedge: "never", timeoutMs: TIMEOUT_MS }));
+  const options = { hedge: "never", timeoutMs: TIMEOUT_MS } as const;
+  const newClient = () => keep(new Client({ ...options, nodes: cluster.urls }));
+  const pinned = cluster.urls.map((url) => keep(new Client({ ...options, nodes: [url], onlyGivenNodes: true })));
   const port = portsOf(cluster)[0] as number;
   const connections = Array.from({ length: REDIS_CONNECTIONS }, () => new Redis(port, "127.0.0.1"));
   for (const connection of connections) keep({ close: async () => connection.disconnect() });
   let turn = 0;
   const redis = () => connections[turn++ % connections.length] as Redis;
-  const clients: Clients = { db: newClient(), newClient, redis, keep };
+  const clients: Clients = { db: newClient(), newClient, pinned, redis, keep };
 
   const arms: Arm[] = [];
   for (const { name, size, inFlight = 1, prepare } of cases)
