@@ -70,13 +70,11 @@ interface StoredChange {
 interface UnseenChangesHost {
   respond(context: Context, view?: View): void;
   /** The change is stored, so every failure has an unknown outcome. */
-  fail(failure: Failure): void;
+  fail(failure: Pick<Failure, "kind" | "detail">): void;
   write(request: WriteRequest, done: (outcome: WriteOutcome) => void): void;
 }
 
 const US_PER_MS = 1000;
-/** A replica that does not say what it has held may use this share of the time that is left. */
-const HELD_SHARE = 0.25;
 
 export class UnseenChanges {
   private readonly lattice: AnyLattice;
@@ -132,21 +130,32 @@ export class UnseenChanges {
     const nowMs = deps.hybridClock.nowMs();
     const own = fieldsFor(lattice, this.own, ops, nowMs);
     const all = fieldsFor(lattice, merged.state, ops, nowMs);
-    const hiddenUpTo = (timeUs: number) => ops.flatMap((op) => hiddenPartOf(op as EditMap, own, all, timeUs) ?? []);
+    const hiddenUpTo = (timeUs: number) =>
+      ops.map((op) => hiddenPartOf(op as EditMap, own, all, timeUs)).filter(setsPlainField);
     if (hiddenUpTo(Number.POSITIVE_INFINITY).length === 0) return this.respond(merged);
     this.askWhatWasHeld((heldUs) => this.raise(hiddenUpTo(heldUs), merged));
   }
 
-  /** Finds a time that no value exceeds which was acknowledged before the call began. */
+  /**
+   * Finds a time that no value exceeds which was acknowledged before the call began. A replica that does not remember it
+   * counts as having held all. For a silent one that would be a guess, which could raise a field above a later value.
+   */
   private askWhatWasHeld(onHeld: (heldUs: number) => void): void {
+    const { deps, host } = this;
     const { storageKey, calls, more } = this.stored;
     const agoUs = Math.floor(calls.elapsedMs * US_PER_MS);
     const question = { kind: "held", storageKey, stamp: this.stamp, agoUs, clockAtArrival: undefined } as const;
-    const ask = (node: NodeId, onAnswer: (heldUs: number) => void) =>
-      this.deps.call(node, question, calls.remainingMs * HELD_SHARE, (reply) =>
-        onAnswer((reply?.kind === "held-reply" ? reply.heldUs : undefined) ?? Number.POSITIVE_INFINITY),
+    const ask = (node: NodeId, onAnswer: (heldUs: number | undefined) => void) => {
+      // Only the relay of its datacenter has reached that replica.
+      if (!deps.isConnected(node)) return onAnswer(Number.POSITIVE_INFINITY);
+      deps.call(node, question, calls.remainingMs, (reply) =>
+        onAnswer(reply?.kind === "held-reply" ? (reply.heldUs ?? Number.POSITIVE_INFINITY) : undefined),
       );
-    each([...more.keys()], ask, (answers) => onHeld(Math.max(...answers)));
+    };
+    each([...more.keys()], ask, (answers) => {
+      if (answers.every((heldUs) => heldUs !== undefined)) onHeld(Math.max(...answers));
+      else host.fail({ kind: "timeout", detail: "a replica has not said which of two values of a field is earlier" });
+    });
   }
 
   private raise([first, ...others]: readonly EditMap[], merged: MergedState): void {

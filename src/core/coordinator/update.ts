@@ -255,8 +255,11 @@ export class UpdatePath {
     const { raise, further = raise && [] } = this.request;
     const sent = expiries === undefined ? change : { ...change, op: expiries.toOp() };
     this.undecided.add(replica);
-    this.calls.ask(replica, "first", { kind: "update", changes: [sent], further, untilUs: raise?.untilUs }, (reply) =>
-      this.onReply(replica, change, reply),
+    this.calls.ask(
+      replica,
+      "first",
+      { kind: "update", changes: [sent], further, raisesUntilUs: raise?.untilUs },
+      (reply) => this.onReply(replica, change, reply),
     );
     if (this.isRepeatable) this.calls.after(this.deps.limits.updateRetryAfterMs, () => this.onSilence(replica, change));
     if (change.op.kind === "edit-redis") this.watch(replica);

@@ -23,20 +23,36 @@ export function fieldsFor(lattice: AnyLattice, state: unknown, ops: readonly Op[
 
 /**
  * The part of an edit whose plain fields are hidden in `merged` by values with a time of at most `upToUs`. `own` has the
- * fields as the edit has left them. Returns undefined if no field is hidden.
+ * fields as the edit has left them.
  */
-export function hiddenPartOf(edit: EditMap, own: Fields, merged: Fields, upToUs: number): EditMap | undefined {
-  const set = edit.set.filter(([text]) => {
-    const ours = shownStore<readonly Assigned[]>(own, REGISTER, text).at(-1);
-    const shown = shownStore<readonly Assigned[]>(merged, REGISTER, text).at(-1);
-    return ours !== undefined && shown !== undefined && compareStamps(ours, shown) < 0 && shown.timeUs <= upToUs;
+export function hiddenPartOf(edit: EditMap, own: Fields, merged: Fields, upToUs: number): EditMap {
+  return partWhere(edit, own, merged, (ownValues, values) => {
+    const [ours, shown, below] = [ownValues.at(-1), values.at(-1), values.at(-2)];
+    if (ours === undefined || shown === undefined || below === undefined) return false;
+    // Unless the edit's value or a successor of it lies below the shown one, that one has replaced it, and is later.
+    return compareStamps(below, ours) >= 0 && shown.timeUs <= upToUs;
   });
-  const maps = edit.maps.flatMap(([text, inner]) => {
-    const hidden = hiddenPartOf(inner, shownStore(own, MAP, text), shownStore(merged, MAP, text), upToUs);
-    return hidden === undefined ? [] : [[text, hidden] as const];
+}
+
+/** The part of a raise whose fields still show the values that they did in `known`. The others were replaced or removed. */
+export function stillHiddenPartOf(raise: EditMap, known: Fields, present: Fields): EditMap {
+  return partWhere(raise, known, present, (before, values) => {
+    const [was, is] = [before.at(-1), values.at(-1)];
+    return was !== undefined && is !== undefined && compareStamps(was, is) === 0;
   });
-  if (set.length + maps.length === 0) return undefined;
-  return { kind: "edit-map", set, counters: [], sets: [], maps, remove: [] };
+}
+
+type Values = readonly Assigned[];
+
+/** The plain fields of an edit, at any depth, whose values in two maps meet a condition. */
+function partWhere(edit: EditMap, a: Fields, b: Fields, isMet: (inA: Values, inB: Values) => boolean): EditMap {
+  const set = edit.set.filter(([text]) => isMet(shownStore(a, REGISTER, text), shownStore(b, REGISTER, text)));
+  const maps = edit.maps
+    .map(
+      ([text, inner]) => [text, partWhere(inner, shownStore(a, MAP, text), shownStore(b, MAP, text), isMet)] as const,
+    )
+    .filter(([, inner]) => setsPlainField(inner));
+  return { ...edit, set, counters: [], sets: [], maps, remove: [] };
 }
 
 /** The store of a field, or an empty one if the map shows no field of this kind under that name. */

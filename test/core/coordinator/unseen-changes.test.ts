@@ -194,13 +194,25 @@ test("a field is not raised above a value that was set after the call began", ()
   assert.equal(cluster.value.role, "second");
 });
 
-test("a raise that arrives after its call changes nothing, and the call has an unknown outcome", () => {
-  const probe = new StaleCluster("map", { nodes: 4 }).member("n1").ring;
-  const [stale, middle, ahead] = probe.replicasOf(0, probe.partitionOf(tokenOf(KEY.key))) as [string, string, string];
-  const cluster = new StaleCluster("map", {
-    nodes: 4,
-    clock: (index) => ({ offsetMs: `n${index + 1}` === ahead ? 200 : 0 }),
-  });
+test("a field is not raised once a later write has replaced its value, even if no replica remembers the order", () => {
+  const cluster = withBrokenLink("map", setRole("guest"));
+  cluster.network.distanceMs = (from) => (from === "n3" ? 300 : 0);
+  const slow = cluster.begin("n3", setRole("first"), { timeoutMs: 5000 });
+  cluster.run(10);
+  cluster.network.distanceMs = () => 0;
+  cluster.change("n3", setRole("second"));
+  // A replica whose machine seems to have slept empties its log of replaced stamps.
+  cluster.nodeClock("n2").jump(100);
+  cluster.runUntil(() => slow.outcome !== undefined);
+  assert.equal(cluster.value.role, "second");
+});
+
+/** The coordinator is no replica, and its raise takes 600 ms to the `stale` one. */
+function withSlowRaise(timeoutMs: number) {
+  const { ring } = new StaleCluster("map", { nodes: 4 }).member("n1");
+  const [stale, middle, ahead] = ring.replicasOf(0, ring.partitionOf(tokenOf(KEY.key))) as [string, string, string];
+  const clock = (index: number) => ({ offsetMs: `n${index + 1}` === ahead ? 200 : 0 });
+  const cluster = new StaleCluster("map", { nodes: 4, clock });
   const coordinator = cluster.ids.find((node) => ![stale, middle, ahead].includes(node)) as string;
   cluster.change(stale, setRole("guest"), { level: "ALL" });
   cluster.breakLink(ahead, stale);
@@ -208,11 +220,25 @@ test("a raise that arrives after its call changes nothing, and the call has an u
 
   const isRaising = () => cluster.counted("murmur_fields_raised_total") > 0;
   cluster.network.distanceMs = (from, to) => (from === coordinator && to === stale && isRaising() ? 600 : 0);
-  const outcome = cluster.attempt(coordinator, setRole("blocked"), { timeoutMs: 300 });
-  assert.deepEqual(!outcome.ok && [outcome.failure.kind, outcome.failure.mayHaveApplied], ["timeout", true]);
-  assert.ok(isRaising());
-  cluster.change(middle, setRole("later"), { level: "ONE" });
+  const call = cluster.begin(coordinator, setRole("blocked"), { timeoutMs });
+  cluster.runUntil(isRaising);
+  return { cluster, call, middle, ahead };
+}
+
+test("a raise that arrives after its call changes nothing, and the call has an unknown outcome", () => {
+  const { cluster, call, ahead } = withSlowRaise(300);
+  cluster.runUntil(() => call.outcome !== undefined);
+  const failure = call.outcome?.ok === false ? call.outcome.failure : undefined;
+  assert.deepEqual([failure?.kind, failure?.mayHaveApplied], ["timeout", true]);
+  cluster.change(ahead, setRole("later"));
   assert.equal(cluster.value.role, "later");
+});
+
+test("a field that is removed while its raise is on the way does not come back", () => {
+  const { cluster, call, middle } = withSlowRaise(2000);
+  cluster.change(middle, DELETE);
+  cluster.runUntil(() => call.outcome !== undefined);
+  assert.deepEqual([call.outcome?.ok, cluster.value], [true, undefined]);
 });
 
 test("among concurrent writers, wrong clocks and lost messages, no field shows a value that a later call has replaced", () => {

@@ -288,7 +288,19 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     name: "late-raise",
     defect: "a replica raises a field after the end of the call",
     killedBy: [UNSEEN_TEST, "arrives after its call"],
-    edits: [{ file: APPLIER, find: "entryAges.nowUs() > this.terms.untilUs", replace: "false" }],
+    edits: [{ file: APPLIER, find: "entryAges.nowUs() > raisesUntilUs", replace: "false" }],
+  },
+  {
+    name: "replaced-field-is-raised",
+    defect: "a map's field is raised although a later write has seen and replaced its value",
+    killedBy: [UNSEEN_TEST, "has replaced its value"],
+    edits: [{ file: "core/crdt/own-effects.js", find: "values.at(-2)", replace: "ownValues.at(-1)" }],
+  },
+  {
+    name: "removed-field-is-raised",
+    defect: "a replica raises a field that was removed after the coordinator's read",
+    killedBy: [UNSEEN_TEST, "removed while its raise"],
+    edits: [{ file: APPLIER, find: "raisesUntilUs === undefined ? asked", replace: "true ? asked" }],
   },
   {
     name: "result-not-stored",
