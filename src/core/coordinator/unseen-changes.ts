@@ -27,7 +27,7 @@ import {
 import { isWholeWhenPruned } from "../crdt/dot-store.js";
 import type { View } from "../crdt/lattice.js";
 import { type EditMap, NEVER_MS, type Op } from "../crdt/operation.js";
-import { fieldsFor, hiddenPartOf, setsPlainField, withOwnEffects } from "../crdt/own-effects.js";
+import { fieldsFor, raiseOf, setsPlainField, withOwnEffects } from "../crdt/own-effects.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { Stamp } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
@@ -130,10 +130,9 @@ export class UnseenChanges {
     const nowMs = deps.hybridClock.nowMs();
     const own = fieldsFor(lattice, this.own, ops, nowMs);
     const all = fieldsFor(lattice, merged.state, ops, nowMs);
-    const hiddenUpTo = (timeUs: number) =>
-      ops.map((op) => hiddenPartOf(op as EditMap, own, all, timeUs)).filter(setsPlainField);
-    if (hiddenUpTo(Number.POSITIVE_INFINITY).length === 0) return this.respond(merged);
-    this.askWhatWasHeld((heldUs) => this.raise(hiddenUpTo(heldUs), merged));
+    const raiseUpTo = (timeUs: number) => raiseOf(ops as readonly EditMap[], own, all, timeUs);
+    if (raiseUpTo(Number.POSITIVE_INFINITY) === undefined) return this.respond(merged);
+    this.askWhatWasHeld((heldUs) => this.raise(raiseUpTo(heldUs), merged));
   }
 
   /**
@@ -158,8 +157,8 @@ export class UnseenChanges {
     });
   }
 
-  private raise([first, ...others]: readonly EditMap[], merged: MergedState): void {
-    if (first === undefined) return this.respond(merged);
+  private raise(edit: EditMap | undefined, merged: MergedState): void {
+    if (edit === undefined) return this.respond(merged);
     const { deps, host, stored } = this;
     const { bucket, key, sort, level } = stored.request;
     deps.meter.count("murmur_fields_raised_total");
@@ -171,8 +170,7 @@ export class UnseenChanges {
       bucket,
       key,
       sort,
-      op: { ...first, expiry },
-      ...(others.length > 0 && { further: others.map((op) => ({ op: { ...op, expiry }, id: undefined })) }),
+      op: { ...edit, expiry },
       context: EMPTY_CONTEXT,
       found: merged,
       raise: stored.unread,

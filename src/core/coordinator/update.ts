@@ -10,15 +10,22 @@ import { hash128 } from "../../util/hash.js";
 import { DEFAULT_HEDGE } from "../config/cluster.js";
 import type { Level } from "../config/limits.js";
 import { isEmptyContext } from "../crdt/causal-context.js";
-import { BODY_BYTES, type ChangeId, expiryOf, NEVER_MS, type Op, type OpRefusal } from "../crdt/operation.js";
+import {
+  addsValue,
+  BODY_BYTES,
+  type ChangeId,
+  expiryOf,
+  NEVER_MS,
+  type Op,
+  type OpRefusal,
+} from "../crdt/operation.js";
+import { setsPlainField } from "../crdt/own-effects.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { NodeId } from "../ports.js";
-import { ResponseAges } from "../replica/entry-age.js";
 import { writeOp } from "../rpc/codec-fields.js";
 import {
   isOverload,
   type KeyChange,
-  type ReadReply,
   type Refused,
   type Updated,
   type UpdateReply,
@@ -26,6 +33,7 @@ import {
 } from "../rpc/messages.js";
 import type { CoordinatorDeps } from "./deps.js";
 import { hereOf } from "./locate.js";
+import { OtherReplicas } from "./other-replicas.js";
 import { planFor, quorumOf, type ReplicaNode, ranked, readLevelBefore } from "./quorum.js";
 import { readState } from "./read.js";
 import type { ReplicaCalls } from "./replica-calls.js";
@@ -68,7 +76,7 @@ type Reason = Exclude<UpdateResult["status"], Updated["status"] | "refused"> | R
  *
  * Some changes need more than one replica's state: a delete covers all that was acknowledged, not only what one replica
  * knows. For these a quorum is read first (read.ts), and the merged state is sent along. The same is done if the
- * replica has no copy of the record (`OtherReplicas`), or refuses the change or is unsure of its expiry because of a state
+ * replica has no copy of the record (other-replicas.ts), or refuses the change or is unsure of its expiry because of a state
  * that may be stale. Any other change of a counter, set or map learns from the replies to its write what it has missed.
  */
 export class UpdatePath {
@@ -158,6 +166,9 @@ export class UpdatePath {
   private readsFirst(lattice: AnyLattice): boolean {
     // Replicas of the previous release do not say what they hold beyond a write.
     if (!this.deps.clusterVersion.has(13) && this.followsMajority) return true;
+    // The reply to a session's change has no time of another replica's clock, by which a raise could be bounded.
+    const isSessionElsewhere = this.request.follows !== undefined && this.candidates[0] !== this.deps.self;
+    if (isSessionElsewhere && this.ops.some(setsPlainField) && this.needsMajority) return true;
     if (!this.ops.some((op) => lattice.readsFirst(op, this.request.context))) return false;
     // Siblings stay deletable without a majority. Such a delete removes what its one replica has.
     return lattice.name !== "siblings" || this.needsMajority;
@@ -184,6 +195,8 @@ export class UpdatePath {
   private askWith(lattice: AnyLattice, change: KeyChange, found: MergedState, from: readonly ReplicaCall[] = []): void {
     if (lattice.blind) return this.host.onRead(found);
     if (this.followsPermanentValue(lattice, found.state)) return this.readAll(lattice, change);
+    const refusal = this.refusalIfPermanent(lattice, found.state);
+    if (refusal !== undefined) return this.host.onNotUpdated(refusal.kind, refusal.detail);
     this.expiries?.onQuorumRead(found.state, from);
     this.found = found;
     const { state, createdAtUs } = found;
@@ -197,11 +210,30 @@ export class UpdatePath {
     this.askNext({ ...change, known, hasRead: true });
   }
 
-  /** Whether the change would give an expiry to a key that some replica may still take for permanent. */
+  /** Whether the change gives an absent key a value with an expiry. */
+  private get createsExpiring(): boolean {
+    return this.ops.some((op) => (expiryOf(op)?.atMs ?? NEVER_MS) !== NEVER_MS && addsValue(op));
+  }
+
+  /**
+   * Whether the change would give an expiry to a key that some replica may still take for permanent. The tombstones of the
+   * previous release do not tell that, and an upgrade takes down one replica after the other.
+   */
   private followsPermanentValue(lattice: AnyLattice, state: unknown): boolean {
-    const createsExpiring = (op: Op) => op.kind !== "touch" && (expiryOf(op)?.atMs ?? NEVER_MS) !== NEVER_MS;
-    if (this.hasReadAll || !this.ops.some(createsExpiring)) return false;
-    return lattice.lives?.wasPermanent?.(state, this.deps.hybridClock.nowMs()) === true && this.needsMajority;
+    const { clusterVersion, hybridClock } = this.deps;
+    if (this.hasReadAll || !this.createsExpiring || !clusterVersion.has(13)) return false;
+    return lattice.lives?.wasPermanent?.(state, hybridClock.nowMs()) === true && this.needsMajority;
+  }
+
+  /** The replica may have got a delete since the read. It would then accept the expiry, before all have that delete. */
+  private refusalIfPermanent(lattice: AnyLattice, state: unknown): OpRefusal | undefined {
+    const { request, deps } = this;
+    if (!this.createsExpiring || (lattice.deadFromMs?.(state) || NEVER_MS) !== NEVER_MS) return undefined;
+    const { context, further = [] } = request;
+    const stamp = deps.hybridClock.last;
+    return [request, ...further]
+      .map(({ op, id }) => lattice.refusal(state, { op, id, context, stamp }, deps.limits))
+      .find((refusal) => refusal?.kind === "permanent-key");
   }
 
   /** Has all replicas store the delete of a permanent value, before the key gets an expiry (core/crdt/lives/permanence.ts). */
@@ -365,8 +397,6 @@ const WITHOUT_MAJORITY: readonly Level[] = ["ANY", "ONE", "LOCAL_ONE", 1];
 const OPTIONAL_READ_SHARE = 0.25;
 /** A read of all replicas gets this share, so that the refusal which names the silent one reaches the client. */
 const READ_OF_ALL_SHARE = 0.75;
-/** A key's first change waits for this share of `firstUpdateReadMs` for a replica that lags. */
-const LAGGING_READ_SHARE = 0.1;
 
 /** The replicas that may make a change, in the order in which they are asked. */
 function candidatesFor(deps: CoordinatorDeps, request: WriteRequest, replicas: readonly ReplicaNode[]): NodeId[] {
@@ -410,120 +440,6 @@ const OUTDATED =
 
 /** Reasons that pass by themselves, so the client may try again. */
 const MAY_PASS: ReadonlySet<Reason> = new Set(["rebuilding", "clock-skew", "unconfirmed"]);
-
-interface OtherReplicasRequest {
-  readonly lattice: AnyLattice;
-  readonly storageKey: Uint8Array;
-  readonly others: readonly ReplicaNode[];
-  /** How many ready replicas among them must respond. */
-  readonly needed: number;
-  readonly follows: WriteRequest["follows"];
-}
-
-interface OtherReplicasHost extends Pick<UpdateHost, "onUncounted"> {
-  /** Called with the merged state of the other replicas, or with undefined if none of them has the record. */
-  onRead(known: KeyChange["known"], state: unknown): void;
-  onUnread(kind: FailureKind, detail: string): void;
-}
-
-/**
- * Reads the other replicas when the replica that makes the change has no copy of the record.
- *
- * Usually the key is new. But the disk may have lost the record without an error, for example because a bit of its key
- * has flipped. A change made from an empty state would then replace all that this replica had counted before, because
- * it has the same actor. So all other replicas that are up are asked. A write that a majority acknowledged is at one of
- * them at least, but nobody knows at which; a majority that includes the replica without the record may miss it.
- *
- * A silent replica must not block new keys for long. After `firstUpdateReadMs` a majority, with the replica itself, is
- * enough. At levels below a majority no response is needed then: a replica that is cut off still takes writes at ONE.
- * A replica that is known to lag gets only a short wait, which is enough if just its writes are slow.
- */
-class OtherReplicas {
-  private readonly awaited: Set<NodeId>;
-  private readonly responseAges: ResponseAges;
-  private state: unknown;
-  /** How many ready replicas have responded. */
-  private responded = 0;
-  private isBusy = false;
-  /** Whether all other replicas are still awaited, as they are until `firstUpdateReadMs` have passed. */
-  private awaitsAll = true;
-  private awaitsLagging = true;
-  private isDone = false;
-
-  constructor(
-    private readonly deps: CoordinatorDeps,
-    private readonly request: OtherReplicasRequest,
-    private readonly calls: ReplicaCalls,
-    private readonly host: OtherReplicasHost,
-  ) {
-    this.responseAges = new ResponseAges(deps.entryAges, request.lattice);
-    this.state = request.follows === undefined ? request.lattice.bottom : request.follows.state;
-    this.responseAges.oldestUs = Math.min(this.responseAges.oldestUs, request.follows?.createdAtUs ?? Infinity);
-    this.awaited = new Set(request.others.flatMap(({ node, alive }) => (alive ? [node] : [])));
-  }
-
-  begin(): void {
-    const { deps, request, calls } = this;
-    for (const node of [...this.awaited]) {
-      calls.send(node, { kind: "read", storageKeys: [request.storageKey] }, (reply) => this.onResponse(node, reply));
-    }
-    calls.after(deps.limits.firstUpdateReadMs * LAGGING_READ_SHARE, () => {
-      this.awaitsLagging = false;
-      this.decide();
-    });
-    calls.after(deps.limits.firstUpdateReadMs, () => {
-      this.awaitsAll = false;
-      this.decide();
-    });
-    this.decide();
-  }
-
-  private onResponse(node: NodeId, reply: ReadReply | Refused | undefined): void {
-    // No reply: `onDeadline` reports this replica as late.
-    if (reply === undefined || this.isDone || this.calls.isFinished) return;
-    this.awaited.delete(node);
-    const response = reply.kind === "read-reply" ? reply.responses[0] : undefined;
-    this.isBusy ||= isOverload(reply);
-    if (response?.isReady !== true) this.host.onUncounted(node);
-    if (response !== undefined && response.status !== "damaged") {
-      if (response.isReady) this.responded++;
-      this.merge(response.state, response.isReady);
-    }
-    this.decide();
-  }
-
-  private merge(bytes: Uint8Array | undefined, isReady: boolean): void {
-    const { lattice, storageKey } = this.request;
-    if (bytes === undefined) return;
-    const { state } = this.deps.collections.stateOf(storageKey, lattice, bytes);
-    if (this.responseAges.admits(state, isReady)) this.state = lattice.merge(this.state, state);
-  }
-
-  private decide(): void {
-    if (this.isDone || this.calls.isFinished) return;
-    const isEnough = this.responded >= this.request.needed;
-    const isLast = this.awaited.size === 0;
-    if (!(isLast || (isEnough && !this.isWorthWaiting))) return;
-    this.isDone = true;
-    if (isEnough) this.host.onRead(this.known(), this.state);
-    else this.host.onUnread(this.isBusy ? "overloaded" : "unavailable", this.shortfall());
-  }
-
-  private get isWorthWaiting(): boolean {
-    if (!this.awaitsAll) return false;
-    return this.awaitsLagging || [...this.awaited].some((node) => !this.deps.replicaLag.lags(node));
-  }
-
-  private known(): KeyChange["known"] {
-    const { lattice } = this.request;
-    if (this.state === lattice.bottom) return undefined;
-    return { state: lattice.encode(this.state), createdAtUs: this.responseAges.oldestUs };
-  }
-
-  private shortfall(): string {
-    return `does not have this key and must read the other replicas first; ${this.responded} of ${this.request.needed} answered`;
-  }
-}
 
 const KEY_SEED = 0x69646b65;
 const BODY_SEED = 0x6964626f;

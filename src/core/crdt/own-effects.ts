@@ -22,27 +22,41 @@ export function fieldsFor(lattice: AnyLattice, state: unknown, ops: readonly Op[
 }
 
 /**
- * The part of an edit whose plain fields are hidden in `merged` by values with a time of at most `upToUs`. `own` has the
- * fields as the edit has left them.
+ * The edit that raises the plain fields of these edits, if values with a time of at most `upToUs` hide some in `merged`.
+ * `own` has the fields as the edits have left them. An edit is raised with all its fields that are hidden or shown, so that
+ * a concurrent removal takes all of them or none.
  */
-export function hiddenPartOf(edit: EditMap, own: Fields, merged: Fields, upToUs: number): EditMap {
-  return partWhere(edit, own, merged, (ownValues, values) => {
+export function raiseOf(edits: readonly EditMap[], own: Fields, merged: Fields, upToUs: number): EditMap | undefined {
+  const isHidden = (ownValues: Values, values: Values) => {
     const [ours, shown, below] = [ownValues.at(-1), values.at(-1), values.at(-2)];
     if (ours === undefined || shown === undefined || below === undefined) return false;
     // Unless the edit's value or a successor of it lies below the shown one, that one has replaced it, and is later.
     return compareStamps(below, ours) >= 0 && shown.timeUs <= upToUs;
-  });
+  };
+  const parts = edits
+    .filter((edit) => setsPlainField(partWhere(edit, own, merged, isHidden)))
+    .map((edit) => partWhere(edit, own, merged, (ours, all) => isHidden(ours, all) || showSame(ours, all)));
+  return parts.length === 0 ? undefined : parts.reduce(joinPlainFields);
+}
+
+/** One edit with the plain fields of both. The later one wins. */
+function joinPlainFields(earlier: EditMap, later: EditMap): EditMap {
+  const maps = new Map(earlier.maps);
+  for (const [text, inner] of later.maps) maps.set(text, joinPlainFields(maps.get(text) ?? inner, inner));
+  return { ...later, set: [...new Map([...earlier.set, ...later.set])], maps: [...maps] };
 }
 
 /** The part of a raise whose fields still show the values that they did in `known`. The others were replaced or removed. */
-export function stillHiddenPartOf(raise: EditMap, known: Fields, present: Fields): EditMap {
-  return partWhere(raise, known, present, (before, values) => {
-    const [was, is] = [before.at(-1), values.at(-1)];
-    return was !== undefined && is !== undefined && compareStamps(was, is) === 0;
-  });
+export function unchangedPartOf(raise: EditMap, known: Fields, present: Fields): EditMap {
+  return partWhere(raise, known, present, showSame);
 }
 
 type Values = readonly Assigned[];
+
+function showSame(a: Values, b: Values): boolean {
+  const [inA, inB] = [a.at(-1), b.at(-1)];
+  return inA !== undefined && inB !== undefined && compareStamps(inA, inB) === 0;
+}
 
 /** The plain fields of an edit, at any depth, whose values in two maps meet a condition. */
 function partWhere(edit: EditMap, a: Fields, b: Fields, isMet: (inA: Values, inB: Values) => boolean): EditMap {

@@ -174,10 +174,12 @@ test("edits that share a write are raised together, and keep the expiry", () => 
     }),
   );
   const further = [{ op: editMap({ set: [["city", '"Rome"']], expiry }), id: undefined }];
-  cluster.change("n3", setRole("blocked", { expiry }), { further });
+  const { context } = cluster.change("n3", setRole("blocked", { expiry }), { further });
   assert.equal(cluster.counted("murmur_fields_raised_total"), 1);
   assert.deepEqual(cluster.value, { city: "Rome", role: "blocked" });
   assert.equal(cluster.viewAt("n2", "ALL").contents[0]?.expiresAtMs, expiry.atMs);
+  cluster.change("n2", editMap({ remove: ["role", "city"] }), { context });
+  assert.equal(cluster.value, undefined);
 });
 
 test("a field is not raised above a value that was set after the call began", () => {
@@ -208,7 +210,7 @@ test("a field is not raised once a later write has replaced its value, even if n
 });
 
 /** The coordinator is no replica, and its raise takes 600 ms to the `stale` one. */
-function withSlowRaise(timeoutMs: number) {
+function withSlowRaise(timeoutMs: number, edit = setRole("blocked")) {
   const { ring } = new StaleCluster("map", { nodes: 4 }).member("n1");
   const [stale, middle, ahead] = ring.replicasOf(0, ring.partitionOf(tokenOf(KEY.key))) as [string, string, string];
   const clock = (index: number) => ({ offsetMs: `n${index + 1}` === ahead ? 200 : 0 });
@@ -220,7 +222,7 @@ function withSlowRaise(timeoutMs: number) {
 
   const isRaising = () => cluster.counted("murmur_fields_raised_total") > 0;
   cluster.network.distanceMs = (from, to) => (from === coordinator && to === stale && isRaising() ? 600 : 0);
-  const call = cluster.begin(coordinator, setRole("blocked"), { timeoutMs });
+  const call = cluster.begin(coordinator, edit, { timeoutMs });
   cluster.runUntil(isRaising);
   return { cluster, call, middle, ahead };
 }
@@ -239,6 +241,43 @@ test("a field that is removed while its raise is on the way does not come back",
   cluster.change(middle, DELETE);
   cluster.runUntil(() => call.outcome !== undefined);
   assert.deepEqual([call.outcome?.ok, cluster.value], [true, undefined]);
+});
+
+test("a raise beside a delete leaves all plain fields of its edit, or none", () => {
+  const { cluster, call, ahead } = withSlowRaise(
+    2000,
+    editMap({
+      set: [
+        ["role", '"blocked"'],
+        ["reason", '"spam"'],
+      ],
+    }),
+  );
+  cluster.change(ahead, DELETE);
+  cluster.runUntil(() => call.outcome !== undefined);
+  assert.deepEqual(cluster.value, { reason: "spam", role: "blocked" });
+});
+
+test("an expiry that races with the delete of a permanent counter does not let a stale replica make it permanent", () => {
+  for (let lateMs = 0; lateMs < 12; lateMs++) {
+    const cluster = withBrokenLink("counter", add(100));
+    cluster.network.distanceMs = () => 2;
+    cluster.begin("n1", DELETE);
+    cluster.run(lateMs / 2);
+    const created = cluster.attempt("n1", marking("counter", 1, cluster.after(2000)));
+    assert.deepEqual(!created.ok && created.failure.mayHaveApplied, false, `after ${lateMs / 2} ms`);
+  }
+});
+
+test("a set that has always expired is reset with a context of which its replica lacks a part", () => {
+  const cluster = new StaleCluster("set");
+  const adding = (element: string) => ({ ...editSet([element]), expiry: cluster.after(60_000) });
+  cluster.change("n1", adding("first"), { level: "ALL" });
+  cluster.breakLink("n1", "n3");
+  const { context } = cluster.change("n1", adding("second"));
+  cluster.change("n3", DELETE, { context });
+  cluster.change("n3", adding("third"));
+  assert.deepEqual(cluster.value, ["third"]);
 });
 
 test("among concurrent writers, wrong clocks and lost messages, no field shows a value that a later call has replaced", () => {

@@ -276,13 +276,13 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     name: "field-is-not-raised",
     defect: "a map's field stays below an earlier value with a higher stamp",
     killedBy: [UNSEEN_TEST, "shows the later value"],
-    edits: [{ file: UNSEEN, find: "this.raise(hiddenUpTo(heldUs), merged)", replace: "this.raise([], merged)" }],
+    edits: [{ file: UNSEEN, find: "this.raise(raiseUpTo(heldUs), merged)", replace: "this.raise(undefined, merged)" }],
   },
   {
     name: "field-is-raised-above-later",
     defect: "a map's field is raised above a value that has followed its call",
     killedBy: [UNSEEN_TEST, "not raised above a value"],
-    edits: [{ file: UNSEEN, find: "hiddenUpTo(heldUs)", replace: "hiddenUpTo(Infinity)" }],
+    edits: [{ file: UNSEEN, find: "raiseUpTo(heldUs)", replace: "raiseUpTo(Infinity)" }],
   },
   {
     name: "late-raise",
@@ -321,8 +321,8 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "core/crdt/lives/with-lives.js",
-        find: 'change.op.kind !== "delete" && inner.isDead(state, 0)',
-        replace: "false",
+        find: "? inner.isDead(state, 0)",
+        replace: "? false",
       },
     ],
   },
@@ -330,7 +330,7 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     name: "expiry-before-all-have-the-delete",
     defect: "a key gets an expiry while a replica still has its permanent value",
     killedBy: [UNSEEN_TEST, "only when all replicas have its delete"],
-    edits: [{ file: COORDINATOR, find: "this.hasReadAll || !this.ops.some(createsExpiring)", replace: "true" }],
+    edits: [{ file: COORDINATOR, find: "this.hasReadAll || !this.createsExpiring", replace: "true" }],
   },
   {
     name: "idle-delete-counts-as-permanent",

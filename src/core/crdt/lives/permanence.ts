@@ -5,10 +5,9 @@
  * a new life of the key permanent too. So such a life begins only when all replicas have the delete
  * (core/coordinator/update.ts).
  *
- * A removal from a key that never had a permanent value also leaves a tombstone. It is kept under the actor `CLIENT`, which
+ * A removal from a key that never had a permanent value also leaves a tombstone. Its stamp has the actor `CLIENT`, which
  * adds no value, so that it cannot be taken for the delete of one.
  */
-import type { Context } from "../causal-context.js";
 import { NEVER_MS, type StampedChange } from "../operation.js";
 import { CLIENT } from "../stamp.js";
 import { hasValueIn, type InnerLattice, presentAt } from "./lifetimes.js";
@@ -17,7 +16,8 @@ import type { Expiring } from "./lives-state.js";
 /** Whether the key is absent, and the last value that it had was permanent. */
 export function wasPermanent<Inner>(inner: InnerLattice<Inner>, state: Expiring<Inner>, nowMs: number): boolean {
   if (presentAt(inner, state, nowMs).deadlineMs !== 0) return false;
-  const life = state.lives.at(-1);
+  // A removal that names an expiry begins a life that never has a value.
+  const life = state.lives.findLast(({ reachMs }) => reachMs > 0);
   if (life?.reachMs === NEVER_MS) return true;
   const deletedUs = inner.lastStamp(state.lasting)?.timeUs ?? 0;
   return hasHadValue(inner, state.lasting) && (life?.firstUs ?? 0) <= deletedUs;
@@ -26,7 +26,7 @@ export function wasPermanent<Inner>(inner: InnerLattice<Inner>, state: Expiring<
 /** Changes the part of a state that has no expiry. */
 export function mutateLasting<Inner>(inner: InnerLattice<Inner>, lasting: Inner, change: StampedChange): Inner {
   const after = inner.mutate(lasting, change);
-  const concernsValue = hasValueIn(inner, after) || hasHadValue(inner, lasting) || coversValues(change.context);
+  const concernsValue = hasValueIn(inner, after) || hasValueIn(inner, lasting) || hasHadValue(inner, lasting);
   return concernsValue ? after : inner.mutate(lasting, withoutActor(change));
 }
 
@@ -40,9 +40,5 @@ function withoutActor(change: StampedChange): StampedChange {
 }
 
 function hasHadValue<Inner>(inner: InnerLattice<Inner>, lasting: Inner): boolean {
-  return coversValues(inner.contextOf(lasting));
-}
-
-function coversValues({ vector, dots }: Context): boolean {
-  return [...vector, ...dots].some(({ actor }) => actor !== CLIENT);
+  return lasting !== inner.bottom && inner.lastStamp(lasting)?.actor !== CLIENT;
 }

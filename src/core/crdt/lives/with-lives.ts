@@ -94,9 +94,7 @@ function changeMethods<Inner>(
     seenBy: (after, change) => seenBy(inner, after, change),
     dotOf: (state, change) => (isPlain(state, change) ? change.stamp : new LifeChange(inner, state, change).dot),
     isSwayedByExpiry: (state, change) =>
-      isPlain(state, change)
-        ? change.op.kind !== "delete" && inner.isDead(state, 0)
-        : new LifeChange(inner, state, change).isSwayedByExpiry,
+      isPlain(state, change) ? inner.isDead(state, 0) : new LifeChange(inner, state, change).isSwayedByExpiry,
     ...(inner.removeObserved && { removeObserved: (state, change) => removeObserved(inner, state, change) }),
   };
 }
