@@ -194,6 +194,30 @@ test("a clear whose timestamp is ahead is survived by a client's put at ONE at a
   assert.equal(queue.sorts("n1", "ALL"), "a");
 });
 
+test("a clear through a node that was killed is survived by that node's put at ONE at a replica that lacks it", () => {
+  const queue = new Queue({ nodes: 4 });
+  const { cluster } = queue;
+  cluster.run(2000);
+  queue.put("n1", "x");
+  const stranger = cluster.ids.find((node) => queue.stored(node).length === 0) as string;
+  const [lacking, ...others] = cluster.ids.filter((node) => node !== stranger);
+  // After this write and the restart, the node's ticks are further ahead than the clear waits for.
+  queue.put(stranger, "y");
+  cluster.crash(stranger);
+  cluster.start(stranger);
+  cluster.run(100);
+
+  const { depart } = cluster.network;
+  loseMerges(cluster, lacking as string);
+  queue.clear(stranger, undefined, undefined, { timeoutMs: 500 });
+  cluster.network.depart = depart;
+  for (const node of others) loseMerges(cluster, node);
+  queue.put(stranger, "a", "ONE");
+  cluster.network.depart = depart;
+  cluster.run(10_000);
+  assert.equal(queue.sorts("n1", "ALL"), "a");
+});
+
 test("a retry leaves a clear that has followed its first attempt, although a replica has missed that attempt", () => {
   const queue = new Queue({ limits: NO_REPAIR });
   const { cluster } = queue;
