@@ -140,6 +140,19 @@ test("reads, fresh writes, and later writes on idle connections are served", asy
   for (const client of [idleRedis, readingRedis]) await client.expect(["SET idle 1", "+OK"]);
 });
 
+test("a large write before the standstill does not make the next one on its connection late", async (context) => {
+  const large = "x".repeat(200_000);
+  const [http, redis] = [new RawHttp(context), await redisAt(context, "n1")];
+  assert.deepEqual(await (await http.send("PUT", "/v1/buckets/plain/keys/upload", `"${large}"`)).statuses(), [204]);
+  await redis.expect([["SET", "upload", large], "+OK"]);
+  const reading = new RawHttp(context);
+  await standStill(() => reading.send("GET", "/v1/buckets/plain/keys/none"));
+  await reading.statuses();
+
+  await http.send("PUT", "/v1/buckets/plain/keys/upload", "1");
+  assert.deepEqual([await redis.ask("SET upload 1"), await http.statuses()], ["+OK", [204]]);
+});
+
 test("no write of Redis undoes a later one, although its connection is still open", async (context) => {
   const other = await redisAt(context, "n2");
   const pipelines = [

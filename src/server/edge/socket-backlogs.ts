@@ -60,8 +60,11 @@ export class SocketBacklogs {
     this.backlogs.delete(socket);
   }
 
-  /** The epoch of the input that is being read from this socket. */
-  epochOf(socket: Socket): Epoch {
+  /**
+   * Notes the input that is being read from this socket, and returns its epoch. The end of a request needs this call as
+   * well as its start, or a large request would count toward the next backlog.
+   */
+  noteRead(socket: Socket): Epoch {
     const { lateWrites } = this;
     if (lateWrites.hasStoodStillSince(lateWrites.epoch) || this.backlogs.has(socket)) return BEFORE_STANDSTILL;
     if (this.open.has(socket)) this.open.set(socket, socket.bytesRead);

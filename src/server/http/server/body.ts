@@ -88,6 +88,7 @@ export function readBody(
   const finish = (body: Uint8Array | undefined): void => {
     request.off("data", onData).off("end", onEnd).off("close", onGone);
     edge.readingBody.delete(response);
+    edge.backlogs.noteRead(request.socket);
     done(body);
   };
   const refuseLength = (bytes: string): void => {
