@@ -12,6 +12,8 @@ import type { Exchange } from "./exchange.js";
 /** After this code, the clients of all releases retry for as long as their timeouts allow, however many are refused. */
 export const WAITED: Problem = new Problem("overloaded", AFTER_STANDSTILL.detail);
 const TOO_OLD = mayBeLate("by its own time, this write was sent so long ago that a repetition may have been forgotten");
+/** All first writes of a client whose clock is behind seem old, so they need the same code as `WAITED`. */
+const SEEMS_OLD = new Problem("overloaded", TOO_OLD.detail);
 
 /** Refuses a write that may have waited through a standstill, unless its own time shows that it is fresh. */
 export function standstillRefusal(exchange: Exchange): Problem | undefined {
@@ -28,5 +30,5 @@ export function ageRefusal({ lateWrites, node }: Edge, write: TimedWrite): Probl
     write.attempt ?? { begunUs: write.sentUs as number, repeatedMs: undefined },
     true,
   );
-  return clockMs === undefined ? TOO_OLD : TOO_OLD.withHeaders(["Murmur-Clock", String(Math.floor(clockMs))]);
+  return clockMs === undefined ? TOO_OLD : SEEMS_OLD.withHeaders(["Murmur-Clock", String(Math.floor(clockMs))]);
 }

@@ -143,3 +143,13 @@ test("all patient calls that have lain in the socket of their only node succeed 
     const creations = Array.from({ length: 300 }, (_, index) => bucket.create(`${index}`, 1, { timeoutMs: MINUTE_MS }));
     assert.deepEqual(await Promise.all(creations), Array(300).fill(true));
   }));
+
+test("all first writes of a client whose clock is a minute behind succeed, although they seem old", () =>
+  inSite(async (site) => {
+    const world = new Wire(site, "client").world(new SeededRandom(1));
+    const wallMs = () => world.wallMs() - MINUTE_MS;
+    const client = new MurmurClient({ nodes: site.urlsOf("dc1") }, { ...world, wallMs });
+    const creations = Array.from({ length: 300 }, (_, index) => client.bucket(BUCKET).create(`${index}`, 1));
+    assert.deepEqual(await Promise.all(creations), Array(300).fill(true));
+    await client.close();
+  }));
