@@ -17,7 +17,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   backup: ["cluster-file", "machine", "api", "core", "util"],
   server: ["backup", "cluster-file", "machine", "api", "core", "util"],
   client: ["api/wire", "core/crdt", "core/ring", "util"],
-  testing: ["server", "cluster-file", "machine", "client", "api", "core", "util"],
+  testing: ["server", "backup", "cluster-file", "machine", "client", "api", "core", "util"],
   // A browser loads only the files of web/ and SHARED_WITH_PAGES, which may import nothing. Types come from `#built/`.
   web: [],
   cli: ["testing", "web", "sim", "server", "backup", "cluster-file", "machine", "client", "api", "core", "util"],

@@ -75,6 +75,8 @@ interface UnseenChangesHost {
 }
 
 const US_PER_MS = 1000;
+/** A replica that does not say what it has held may use this share of the time that is left. */
+const HELD_SHARE = 0.5;
 
 export class UnseenChanges {
   private readonly lattice: AnyLattice;
@@ -136,25 +138,22 @@ export class UnseenChanges {
   }
 
   /**
-   * Finds a time that no value exceeds which was acknowledged before the call began. A replica that does not remember it
-   * counts as having held all. For a silent one that would be a guess, which could raise a field above a later value.
+   * Finds a time that no value exceeds which was acknowledged before the call began. A replica that does not remember it,
+   * or has stopped since its reply, counts as having held all. The call then comes after the concurrent ones too.
    */
   private askWhatWasHeld(onHeld: (heldUs: number) => void): void {
-    const { deps, host } = this;
+    const { deps } = this;
     const { storageKey, calls, more } = this.stored;
     const agoUs = Math.floor(calls.elapsedMs * US_PER_MS);
     const question = { kind: "held", storageKey, stamp: this.stamp, agoUs, clockAtArrival: undefined } as const;
-    const ask = (node: NodeId, onAnswer: (heldUs: number | undefined) => void) => {
+    const ask = (node: NodeId, onAnswer: (heldUs: number) => void) => {
       // Only the relay of its datacenter has reached that replica.
       if (!deps.isConnected(node)) return onAnswer(Number.POSITIVE_INFINITY);
-      deps.call(node, question, calls.remainingMs, (reply) =>
-        onAnswer(reply?.kind === "held-reply" ? (reply.heldUs ?? Number.POSITIVE_INFINITY) : undefined),
+      deps.call(node, question, calls.remainingMs * HELD_SHARE, (reply) =>
+        onAnswer((reply?.kind === "held-reply" ? reply.heldUs : undefined) ?? Number.POSITIVE_INFINITY),
       );
     };
-    each([...more.keys()], ask, (answers) => {
-      if (answers.every((heldUs) => heldUs !== undefined)) onHeld(Math.max(...answers));
-      else host.fail({ kind: "timeout", detail: "a replica has not said which of two values of a field is earlier" });
-    });
+    each([...more.keys()], ask, (answers) => onHeld(Math.max(...answers)));
   }
 
   private raise(edit: EditMap | undefined, merged: MergedState): void {

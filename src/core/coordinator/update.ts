@@ -401,12 +401,13 @@ const READ_OF_ALL_SHARE = 0.75;
 /** The replicas that may make a change, in the order in which they are asked. */
 function candidatesFor(deps: CoordinatorDeps, request: WriteRequest, replicas: readonly ReplicaNode[]): NodeId[] {
   const { op, level, raise } = request;
-  if (raise !== undefined) return [raise.replica];
   const { replicaLag, ring } = deps;
   const here = hereOf(deps);
   const isRedis = op.kind === "edit-redis";
   const inOrder = isRedis ? replicasForRedis(deps, replicas) : ranked(replicas, here);
   const nodes = inOrder.filter(({ alive }) => alive).map(({ node }) => node);
+
+  if (raise !== undefined) return withLast(nodes, (node) => node !== raise.replica);
 
   // Coordinators differ on who is merely slow, and two replicas would give two callers of INCR the same number.
   const isBehind = (node: NodeId): boolean => (isRedis ? replicaLag.hangs(node) : replicaLag.lags(node));
