@@ -77,16 +77,16 @@ test("siblings are deleted at a replica that has missed one of them", () => {
   assert.equal(operations.acknowledged, 4);
 });
 
-test("a field is set soon after a restart, and then at a replica that has missed it", () => {
+test("a field is set soon after a restart at ONE, and then at a replica that has missed it", () => {
   const set = { type: "map", kind: "edit-map", fields: [{ kind: "set", field: "a" }] } as const;
   const { checks } = passing(
     {},
     update(100, { ...set, level: "ALL" }),
     strike(200, "crash", { kind: "crash", node: 0, tail: "kept" }, { kind: "start", node: 0 }),
     strike(900, "one-way cut", { kind: "cut", from: [0], to: [2] }),
-    update(1000, set),
-    update(1100, { ...set, node: 2 }),
-    update(3000, { type: "map", kind: "read", node: 1 }),
+    update(1000, { ...set, level: "ONE" }),
+    update(1100, { ...set, level: "ONE", node: 2 }),
+    update(3000, { type: "map", kind: "read", level: "ALL", node: 1 }),
   );
   assert.ok((checks.fieldOrder?.made ?? 0) > 0);
 });

@@ -286,7 +286,8 @@ test("a removal in a shared write takes away what its replica has missed", () =>
   assert.ok(cluster.write("n1", { ...add("first"), level: "ALL" }).ok);
   cluster.network.cut("n2", "n1");
   assert.ok(cluster.write("n2", add("missed")).ok);
-  assert.deepEqual(failuresOf(cluster, [add("a"), add("b"), remove("missed")]), []);
+  // At QUORUM, the first edit would already bring the replica what it has missed.
+  assert.deepEqual(failuresOf(cluster, [{ ...add("a"), level: "ONE" }, add("b"), remove("missed")]), []);
   assert.deepEqual(storedValue(cluster), ["a", "b", "first"]);
 });
 
