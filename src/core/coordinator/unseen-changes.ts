@@ -111,16 +111,19 @@ export class UnseenChanges {
   }
 
   /**
-   * The context of all replies, if the call needs no more than that. This spares a large set its second transfer. A
+   * The context of all replies, if the call needs no more than that. This spares a set its second write. A
    * session needs more, because a majority must hold what it has seen.
    */
   private contextAlone(): Context | undefined {
+    const { deps, lattice } = this;
     const { request, unread, more } = this.stored;
     if (showsValue(request) || request.seen !== undefined || this.ops.some(setsPlainField)) return undefined;
     let joined = unread.updated.seen;
     for (const held of more.values()) {
-      if (held.as !== "context" || isEmptyContext(held.context)) return undefined;
-      joined = joinContexts(joined, held.context);
+      const { context } =
+        held.as === "context" ? held : lattice.view(lattice.decode(held.state), deps.hybridClock.nowMs());
+      if (isEmptyContext(context)) return undefined;
+      joined = joinContexts(joined, context);
     }
     return isWholeWhenPruned(joined) ? joined : undefined;
   }
