@@ -204,8 +204,9 @@ export class NewBackup {
     private readonly dir: string,
     private readonly cluster: string,
     nowMs: number,
+    options?: Parameters<typeof lockDirectory>[1],
   ) {
-    this.lock = lockDirectory(dir);
+    this.lock = lockDirectory(dir, options);
     this.earlier = backupsIn(dir);
     this.time = nameAfter(this.earlier.at(-1)?.time, nowMs);
     this.folder = join(dir, UNFINISHED);

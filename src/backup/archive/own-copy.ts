@@ -3,7 +3,6 @@
  *
  * It takes no hold on transactions, so its backups serve only as bases of the archive, whose cuts keep transactions whole.
  */
-import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import type { NodeId } from "../../core/ports.js";
 import { lockDirectory } from "../../machine/storage/open.js";
@@ -42,6 +41,8 @@ export type CopyOutcome =
 export type CopyMessage = CopyOutcome | { readonly kind: "progress" };
 
 const WATCH_EVERY_MS = 500;
+/** The volume may go away at any moment, and nothing must then be written beneath its mount point. */
+const ON_VOLUME = { needsParent: true };
 
 /**
  * `onProgress` is first called when the checks have passed. After a failure the thread may still be copying, so the
@@ -50,10 +51,8 @@ const WATCH_EVERY_MS = 500;
 export async function backUp(order: CopyOrder, onProgress: () => void = () => {}): Promise<Copied> {
   const { node, nodeFolder, dataDir, diskReserveBytes, nowMs } = order;
   const folder = backupsFolderOf(nodeFolder);
-  // This fails if the node's folder is missing, so that nothing is written beneath a mount point.
-  if (!existsSync(folder)) mkdirSync(folder, { mode: 0o700 });
   // The copy of a node that was killed may not have ended yet.
-  const lock = lockDirectory(folder);
+  const lock = lockDirectory(folder, ON_VOLUME);
 
   try {
     removeUnfinished(nodeFolder);
@@ -100,7 +99,7 @@ function firstCorruptFile(files: readonly string[], onProgress: () => void): str
 /** `watch` is called now and then with the number of steps so far, and ends the copy by throwing. */
 async function copy(order: CopyOrder, series: string, watch: (steps: number) => void): Promise<void> {
   const { cluster, clusterId, node, nowMs } = order;
-  const fresh = new NewBackup(series, cluster, nowMs);
+  const fresh = new NewBackup(series, cluster, nowMs, ON_VOLUME);
   const { chain, earlier, target } = fresh.plan(node);
 
   const snapshots = await Snapshots.prepare([join(order.dataDir, "store.db")]);

@@ -137,10 +137,10 @@ function syncLeftWal(file: string): void {
 
 /**
  * Locks a directory until the connection is closed, and creates it if it is missing. Throws SQLITE_BUSY if it is in
- * use.
+ * use. With `needsParent`, a missing parent is an error, because its volume may have gone away.
  */
-export function lockDirectory(path: string): Connection {
-  makeDirectory(path, PRIVATE_DIRECTORY);
+export function lockDirectory(path: string, { needsParent = false } = {}): Connection {
+  makeDirectory(path, PRIVATE_DIRECTORY, needsParent);
   const lock = openLock(join(path, "lock.db"));
   try {
     lock.exec("PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE");
@@ -293,10 +293,10 @@ function reserveIndex(file: number, frames: number): void {
  * ends where no directory can be created, as in /proc. The parents get the usual mode, because other users may have
  * their own directories in them.
  */
-function makeDirectory(path: string, mode?: number): void {
+function makeDirectory(path: string, mode?: number, needsParent = false): void {
   const found = statSync(path, { throwIfNoEntry: false });
   // A drive that Windows does not have is its own parent.
-  if (found === undefined && dirname(path) !== path) makeDirectory(dirname(path));
+  if (found === undefined && !needsParent && dirname(path) !== path) makeDirectory(dirname(path));
   try {
     if (found?.isDirectory() !== true) mkdirSync(path, { mode });
   } catch (error) {

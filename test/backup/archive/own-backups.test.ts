@@ -3,7 +3,16 @@
 import assert from "node:assert/strict";
 import { fork } from "node:child_process";
 import { once } from "node:events";
-import fs, { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import fs, {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
@@ -339,6 +348,13 @@ test("a copy needs room and the lock, writes nothing beneath a mount point, and 
   for (const folder of interrupted) mkdirSync(join(folder, "unfinished"), { recursive: true });
   await node.stop().then(() => node.start());
   assert.deepEqual([node.series(), readdirSync(series)], [[series], before]);
+});
+
+test("a copy whose volume goes away after its checks creates nothing in its place", async (context) => {
+  const [{ order, folder }] = (await started(context)).nodes;
+  const unmount = () => renameSync(folder, `${folder}.away`);
+  await assert.rejects(backUp({ ...order, keepMs: 0 }, unmount), { code: "ENOENT" });
+  assert.equal(existsSync(folder), false);
 });
 
 test("a copy does not begin unless a day of the archive still fits", {
