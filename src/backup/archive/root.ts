@@ -3,18 +3,18 @@
  *
  * A node cannot tell a new volume from the empty directory beneath a mount point, where its archive would be lost with
  * its host. So no node creates the root or the marker: `murmur archive init` does, and so does what starts a new cluster.
+ * Test clusters are also compiled to CommonJS, so this file imports nothing that leads to SQLite.
  */
 
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { syncDirectory } from "../../machine/storage/files.js";
 import { PRIVATE_DIRECTORY } from "../../machine/system/private-paths.js";
-import { exists } from "./files.js";
 
 const MARKER = ".murmur-archive";
 
 export function hasMarker(root: string): boolean {
-  return exists(join(root, MARKER));
+  return statSync(join(root, MARKER), { throwIfNoEntry: false }) !== undefined;
 }
 
 /** Returns false if the root has its marker already. */
