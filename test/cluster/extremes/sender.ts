@@ -21,10 +21,19 @@ import type { Request } from "./requests.js";
 /** The status of a request whose connection has ended without an answer. */
 export const NO_ANSWER = 0;
 
+/** No request has this id. A response with it says that the node takes no more requests on its connection. */
+const LEAVING_ID = 0;
+
+interface FrameConnection {
+  readonly socket: Socket;
+  readonly waiting: Map<number, (status: number) => void>;
+}
+
 export class Sender {
   private readonly agent: Agent;
-  private readonly waiting = new Map<number, (status: number) => void>();
-  private socket: Socket | undefined;
+  private readonly sockets: Socket[] = [];
+  /** A node ends this connection when it is idle, and after a standstill, which a busy machine can cause at any time. */
+  private frames: Promise<FrameConnection> | undefined;
   /** Ids begin at their upper end. */
   private lastId = 2 ** 32;
 
@@ -36,25 +45,32 @@ export class Sender {
     this.agent = new Agent({ keepAlive: true, maxSockets });
   }
 
-  async openFrames(): Promise<void> {
+  private async openFrames(): Promise<FrameConnection> {
     const headers = { Connection: "Upgrade", Upgrade: DIRECT_FRAMES };
     const asked = httpRequest({ host: "127.0.0.1", port: this.port, path: FRAMES_PATH, headers }).end();
     const [, socket] = (await once(asked, "upgrade")) as [unknown, Socket];
+    const waiting: FrameConnection["waiting"] = new Map();
     const direct = new DirectResponseDecoder();
     const parser = new FrameParser(2 ** 28);
+    const giveUp = () => {
+      if (this.sockets.at(-1) === socket) this.frames = undefined;
+    };
     socket.on("data", (chunk: Buffer) => {
       for (const payload of parser.push(chunk).payloads) {
         const { id, status } = (
           isDirectResponse(payload) ? direct.decode(payload) : decodeResponse(payload)
         ) as ResponseMessage;
-        this.waiting.get(id)?.(status);
-        this.waiting.delete(id);
+        if (id === LEAVING_ID) giveUp();
+        waiting.get(id)?.(status);
+        waiting.delete(id);
       }
     });
     socket.on("close", () => {
-      for (const resolve of this.waiting.values()) resolve(NO_ANSWER);
+      giveUp();
+      for (const resolve of waiting.values()) resolve(NO_ANSWER);
     });
-    this.socket = socket.setNoDelay(true);
+    this.sockets.push(socket.setNoDelay(true));
+    return { socket, waiting };
   }
 
   /** Undefined: neither way can carry this request. */
@@ -63,11 +79,11 @@ export class Sender {
     const isData = /^\/v1\/(buckets|batch)/.test(target);
     const fitsFrame = isData && requestBytes(target, Object.entries(headers).flat(), body) <= REQUEST_BYTES_MAX;
     const fitsHttp = Object.values(headers).every((value) => /^[\x20-\xff]*$/.test(value));
-    if (fitsFrame && this.socket !== undefined && (prefersFrames || !fitsHttp)) return this.inFrame(request);
+    if (fitsFrame && (prefersFrames || !fitsHttp)) return this.inFrame(request);
     return fitsHttp ? this.overHttp(request) : undefined;
   }
 
-  inFrame({ method, target, headers, body }: Request): Promise<number> {
+  async inFrame({ method, target, headers, body }: Request): Promise<number> {
     const id = --this.lastId;
     const named = Object.entries(headers).flat();
     const keyed = id % 2 === 0 ? keyedTargetOf(target) : undefined;
@@ -75,8 +91,10 @@ export class Sender {
     const payload = isKeyed
       ? encodeKeyedRequest(id, method, keyed, named, body)
       : encodeRequest(id, method, target, named, body);
-    for (const frame of packFrames([payload])) this.socket?.write(frame);
-    return new Promise((resolve) => this.waiting.set(id, resolve));
+    this.frames ??= this.openFrames();
+    const { socket, waiting } = await this.frames;
+    for (const frame of packFrames([payload])) socket.write(frame);
+    return new Promise((resolve) => waiting.set(id, resolve));
   }
 
   overHttp({ method, target, headers, body }: Request): Promise<number> {
@@ -94,6 +112,6 @@ export class Sender {
 
   close(): void {
     this.agent.destroy();
-    this.socket?.destroy();
+    for (const socket of this.sockets) socket.destroy();
   }
 }

@@ -34,7 +34,6 @@ export async function withNodes(context: TestContext, use: (sender: Sender) => P
     sender.close();
     return nodes.close();
   });
-  await sender.openFrames();
   await use(sender);
   for (const { httpUrl } of nodes.running.values()) {
     const answer = await fetch(`${httpUrl}/v1/buckets/b/keys/after?w=ALL&timeout=30s`, { method: "PUT", body: "all" });
