@@ -19,38 +19,48 @@ const RUN = "0-00000000";
 export function foldSeconds(records: number, valueAt: (count: number) => string): Promise<number> {
   return closingAfter(async (keep) => {
     const { path: root } = keep(temporaryFolder());
-    createRoot(root);
-    const folder = new ArchiveFolder({
-      root,
-      nodeFolder: join(root, "n1"),
-      dataDir: root,
-      diskReserveBytes: 0,
-    });
-    for (let number = 0; number < FILES; number++) {
-      const header = { run: RUN, number, endMs: (number + 1) * ARCHIVE_STEP_MS, skewMs: 0, revokedIds: [] };
-      const changes = new Changes();
-      changes.add("mark", markRecord(header, ""));
-      for (let count = number; count < records; count += FILES) {
-        const key = utf8(`key ${count}`);
-        const row = encodeStorageKey({
-          placement: 0,
-          token: orderedToken(tokenOf(key)),
-          bucket: "plain",
-          key,
-          sort: NO_BYTES,
-        });
-        changes.add(String(count), ownRecord(row, utf8(valueAt(count))));
-      }
-      assert.deepEqual(folder.write({ header, changes: changes.finish() }), {});
-    }
-
-    const n1 = { rows: 0, written: 0, gone: 0, damaged: 0, bytes: 0, chain: [], mark: { run: RUN, number: 0 } };
+    writeArchive(root, records, valueAt);
     const beganMs = performance.now();
-    const [replay] = new Reach(root, { dir: root, backups: [{ format: 1, time: "", cluster: "bench", nodes: { n1 } }] })
-      .replays;
-    assert.ok(replay !== undefined);
-    const options = { atMs: replay.toMs, increment: join(root, "n1.db"), onProgress: async () => {} };
-    assert.ok("backup" in (await fold(replay, options)));
+    await foldArchive(root);
     return (performance.now() - beganMs) / 1000;
   });
+}
+
+/** The keys of each file lie all over the store. */
+export function writeArchive(root: string, records: number, valueAt: (count: number) => string): void {
+  createRoot(root);
+  const folder = new ArchiveFolder({
+    root,
+    nodeFolder: join(root, "n1"),
+    dataDir: root,
+    diskReserveBytes: 0,
+  });
+  for (let number = 0; number < FILES; number++) {
+    const header = { run: RUN, number, endMs: (number + 1) * ARCHIVE_STEP_MS, skewMs: 0, revokedIds: [] };
+    const changes = new Changes();
+    changes.add("mark", markRecord(header, ""));
+    for (let count = number; count < records; count += FILES) {
+      const key = utf8(`key ${count}`);
+      const row = encodeStorageKey({
+        placement: 0,
+        token: orderedToken(tokenOf(key)),
+        bucket: "plain",
+        key,
+        sort: NO_BYTES,
+      });
+      changes.add(String(count), ownRecord(row, utf8(valueAt(count))));
+    }
+    assert.deepEqual(folder.write({ header, changes: changes.finish() }), {});
+  }
+}
+
+/** Folds what `writeArchive` has written, and returns the path of the increment. */
+export async function foldArchive(root: string): Promise<string> {
+  const n1 = { rows: 0, written: 0, gone: 0, damaged: 0, bytes: 0, chain: [], mark: { run: RUN, number: 0 } };
+  const [replay] = new Reach(root, { dir: root, backups: [{ format: 1, time: "", cluster: "bench", nodes: { n1 } }] })
+    .replays;
+  assert.ok(replay !== undefined);
+  const increment = join(root, "n1.db");
+  assert.ok("backup" in (await fold(replay, { atMs: replay.toMs, increment, onProgress: async () => {} })));
+  return increment;
 }

@@ -40,7 +40,7 @@ export interface Folded {
 export type FoldFailure = { readonly reason: string } | { readonly reason: string; readonly damaged: ArchiveFile };
 
 /** Records are sorted in memory, in batches of about this size. */
-const SORTED_BYTES = 32 * 1024 * 1024;
+export const SORTED_BYTES: number = 32 * 1024 * 1024;
 
 export async function fold(replay: Replay, options: FoldOptions): Promise<Folded | FoldFailure> {
   const { node, dir, backup, nodeFolder } = replay;
@@ -104,10 +104,15 @@ export async function fold(replay: Replay, options: FoldOptions): Promise<Folded
 function sortingWriter(to: Connection): { put(key: Uint8Array, value: Uint8Array): void; flush(): void } {
   to.exec("CREATE TEMP TABLE unsorted (key BLOB, value BLOB)");
   const append = to.prepare("INSERT INTO unsorted VALUES (?, coalesce(?, x''))");
+  const lastOfEachKey = to.prepare("SELECT max(rowid) FROM unsorted GROUP BY key ORDER BY key").pluck();
+  const move = to.prepare("REPLACE INTO rows (key, value) SELECT key, value FROM unsorted WHERE rowid = ?");
   let bytes = 0;
 
   const flush = () => {
-    to.exec("REPLACE INTO rows (key, value) SELECT key, value FROM unsorted ORDER BY key, rowid; DELETE FROM unsorted");
+    // SQLite keeps each page that a statement changes in memory until the statement ends, so that it can undo it. One
+    // statement for the whole batch would change nearly all pages of the increment.
+    for (const rowid of lastOfEachKey.all()) move.run(rowid);
+    to.exec("DELETE FROM unsorted");
     bytes = 0;
   };
   const put = (key: Uint8Array, value: Uint8Array) => {
