@@ -25,8 +25,10 @@ export interface Found {
 }
 
 const AUDIT_MS_MAX = 90_000;
+/** An export folds the archive from the backup on. So the time for all cuts would grow with the square of their number. */
+const JUDGED_CUTS = 8;
 
-/** Judges the bank and a drawn bucket at each cut of the episode, and restores the cluster to one of them. */
+/** Judges the bank and a drawn bucket at some drawn cuts of the episode, and restores the cluster to a cut. */
 export async function checkPast(operator: Operator): Promise<void> {
   const { site, random } = operator;
   const { past, cluster } = site;
@@ -36,7 +38,7 @@ export async function checkPast(operator: Operator): Promise<void> {
   await past.end();
 
   await checkPeriods(operator);
-  for (const moment of past.moments) {
+  for (const moment of shuffled(random, past.moments).slice(0, JUDGED_CUTS)) {
     const bucket = pick(random, [...site.buckets.values()]);
     if (await checkBank(operator, moment)) await judge(operator, bucket, moment, moment.models.get(bucket.name));
   }
