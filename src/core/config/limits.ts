@@ -289,7 +289,12 @@ const MERGE_LIMITS = {
     100_000,
     "the maximum number of reads that wait for one merge function; further ones get the siblings at once",
   ),
-  mergeHeapBytesMax: limit(64 * MIB, 8 * MIB, 4096 * MIB, "the memory of one merge function"),
+  mergeHeapBytesMax: limit(
+    64 * MIB,
+    8 * MIB,
+    4096 * MIB,
+    "the heap of one merge function; its whole process may take twice as much, plus 256 MiB",
+  ),
 } as const;
 
 /** Limits of the Lua scripts of Redis' clients; see server/redis/scripts/scripts.ts. */

@@ -1,9 +1,15 @@
 /**
  * A thread that runs code of users: a merge function, or Lua scripts. Such code may never return, and only the end of
- * its thread stops it. So the thread has a deadline, and can be started again.
+ * its thread stops it. So the thread has a deadline, and can be started again. It may lie in a process of its own.
  */
-import type { Worker, WorkerOptions } from "node:worker_threads";
-import type { ThreadFile } from "./threads.js";
+import type { ThreadListener } from "./threads.js";
+
+/** A `Worker`, or a process that is handled like one. */
+export interface StartedCode {
+  postMessage(request: unknown): void;
+  terminate(): Promise<unknown>;
+  unref(): void;
+}
 
 export interface UserCodeListener<Reply> {
   /** Each message ends the present deadline. */
@@ -12,16 +18,13 @@ export interface UserCodeListener<Reply> {
   onBroken(reason: string, isLate: boolean): void;
 }
 
-/** The code sees neither the arguments nor the environment of the node, which may hold secrets. */
-const ISOLATED = { argv: [], execArgv: [], env: {} };
-
 export class UserCodeThread<Request, Reply> {
   /** The present start. Events of earlier ones are ignored. */
-  private present: { worker?: Worker | undefined; isReady: boolean } | undefined;
+  private present: { worker?: StartedCode | undefined; isReady: boolean } | undefined;
   private deadline: NodeJS.Timeout | undefined;
 
   constructor(
-    private readonly file: ThreadFile,
+    private readonly launch: (listener: ThreadListener<Reply>) => StartedCode | undefined,
     private readonly listener: UserCodeListener<Reply>,
   ) {}
 
@@ -34,23 +37,20 @@ export class UserCodeThread<Request, Reply> {
     return this.present?.isReady === true;
   }
 
-  /** Returns undefined if no thread can start. `onBroken` is then called soon after. */
-  start(options: WorkerOptions): Worker | undefined {
+  /** Returns false if no thread can start. `onBroken` is then called soon after. */
+  start(): boolean {
     const started: typeof this.present = { isReady: false };
     this.present = started;
-    started.worker = this.file.start<Reply>(
-      { ...ISOLATED, ...options },
-      {
-        onMessage: (message) => {
-          if (this.present !== started) return;
-          started.isReady = true;
-          this.clearDeadline();
-          this.listener.onMessage(message);
-        },
-        onEnd: (reason) => this.present === started && this.break(reason, false),
+    started.worker = this.launch({
+      onMessage: (message) => {
+        if (this.present !== started) return;
+        started.isReady = true;
+        this.clearDeadline();
+        this.listener.onMessage(message);
       },
-    );
-    return started.worker;
+      onEnd: (reason) => this.present === started && this.break(reason, false),
+    });
+    return started.worker !== undefined;
   }
 
   post(request: Request): void {

@@ -1,5 +1,5 @@
 /**
- * Runs the merge functions of users, each file in a thread of its own, with limits on time, memory and results.
+ * Runs the merge functions of users, each file in a process of its own, with limits on time, memory and results.
  *
  * If a merge fails, takes too long or has to wait too long, the caller gets no merged value, and clients get the
  * siblings.
@@ -10,11 +10,10 @@ import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Limits } from "../../core/config/limits.js";
 import type { Content } from "../../core/crdt/lattice.js";
 import type { Log, Meter } from "../../core/ports.js";
-import { hasTag } from "../../machine/system/own-messages.js";
-import { ThreadFile } from "../../machine/system/threads.js";
 import { UserCodeThread } from "../../machine/system/user-code-thread.js";
 import { backoffBoundMs } from "../../util/backoff.js";
-import type { MergeReply, MergeRequest } from "./worker.js";
+import { startMergeProcess } from "./merge-process.js";
+import type { MergeReply, MergeRequest } from "./messages.js";
 
 interface MergerHost {
   readonly limits: Pick<Limits, "mergeMsMax" | "mergesPendingMax" | "mergeHeapBytesMax" | "valueBytesMax">;
@@ -33,11 +32,9 @@ interface MergeCall {
 
 type Result = "merged" | "failed" | "timeout" | "busy";
 
-const THREAD = new ThreadFile(new URL("./worker.js", import.meta.url), hasTag("kind", ["ready", "merged", "failed"]));
 const START_MS_MAX = 10_000;
 const BACKOFF = { backoffMs: 100, backoffMsMax: 10_000 };
 const WARNING_INTERVAL_MS = 10_000;
-const MIB = 1024 * 1024;
 
 /**
  * One merge function and its thread. It merges one key at a time; further calls wait in a queue.
@@ -47,10 +44,17 @@ const MIB = 1024 * 1024;
  * thread for each read.
  */
 class Merger {
-  private readonly thread = new UserCodeThread<MergeRequest, MergeReply>(THREAD, {
-    onMessage: (message) => this.onMessage(message),
-    onBroken: (reason, isLate) => this.onBroken(isLate ? "timeout" : "failed", `${this.file}: ${reason}`),
-  });
+  private readonly thread = new UserCodeThread<MergeRequest, MergeReply>(
+    (listener) =>
+      startMergeProcess(
+        { url: pathToFileURL(this.file).href, heapBytesMax: this.host.limits.mergeHeapBytesMax },
+        listener,
+      ),
+    {
+      onMessage: (message) => this.onMessage(message),
+      onBroken: (reason, isLate) => this.onBroken(isLate ? "timeout" : "failed", `${this.file}: ${reason}`),
+    },
+  );
   /** Whether the last attempt to start a thread gave one. */
   private couldStart = true;
   private running: MergeCall | undefined;
@@ -90,20 +94,11 @@ class Merger {
   }
 
   private start(): void {
-    const { mergeHeapBytesMax } = this.host.limits;
-    const options = {
-      workerData: pathToFileURL(this.file).href,
-      stdout: true,
-      stderr: true,
-      resourceLimits: { maxOldGenerationSizeMb: mergeHeapBytesMax / MIB, maxYoungGenerationSizeMb: 8 },
-    };
-    const worker = this.thread.start(options);
+    const isStarted = this.thread.start();
     // The operator has to hear at once that there is no new thread, though the end of the last one was just logged.
-    if (worker === undefined && this.couldStart) this.warnedMs = Number.NEGATIVE_INFINITY;
-    this.couldStart = worker !== undefined;
-    if (worker === undefined) return;
-    // The output of the function goes to stderr, because stdout is for data.
-    for (const stream of [worker.stdout, worker.stderr]) stream.on("data", (chunk) => process.stderr.write(chunk));
+    if (!isStarted && this.couldStart) this.warnedMs = Number.NEGATIVE_INFINITY;
+    this.couldStart = isStarted;
+    if (!isStarted) return;
     this.thread.expectMessage(START_MS_MAX, `loading it took longer than ${START_MS_MAX / 1000} s`);
   }
 
@@ -201,7 +196,7 @@ export interface MergeRefusal {
   readonly sentence: string;
 }
 
-/** The merge functions of all buckets: one thread for each file, even if several buckets use it. */
+/** The merge functions of all buckets: one process for each file, even if several buckets use it. */
 export class Mergers {
   private readonly byFile = new Map<string, Merger>();
 
@@ -235,10 +230,12 @@ export class Mergers {
   merge(bucket: string, key: string, contents: readonly Content[], onMerged: (content?: Content) => void): void {
     const { mergeFile } = this.config.buckets.get(bucket) ?? this.config.defaults;
     const merger = mergeFile === undefined ? undefined : this.byFile.get(mergeFile);
-    // A stored value is often a view of a larger buffer, and all of that would be copied to the thread.
-    const copies = () => contents.map(({ contentType, value }) => ({ contentType, value: new Uint8Array(value) }));
     if (merger === undefined) onMerged();
-    else merger.merge({ bucket, key, contents: copies() }, onMerged);
+    else
+      merger.merge(
+        { bucket, key, contents: contents.map(({ contentType, value }) => ({ contentType, value })) },
+        onMerged,
+      );
   }
 
   close(): void {

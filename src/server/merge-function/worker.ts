@@ -1,32 +1,23 @@
 /**
  * The thread of a merge function. It loads the user's file, and runs the function for one key at a time. If a call
- * takes too long, runner.ts ends the thread.
+ * takes too long, runner.ts ends its process.
  *
  * Values are also parsed and encoded here, so that large ones do not block the node.
  */
+
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { parentPort, workerData } from "node:worker_threads";
-import type { Content } from "../../core/crdt/lattice.js";
 import { assert } from "../../util/assert.js";
-import { type MergedKey, type MergeFunction, mergeWith } from "./contract.js";
-
-/** A request to the thread: merge these siblings. */
-export interface MergeRequest extends MergedKey {
-  readonly contents: readonly Content[];
-}
-
-/** The messages of the thread: one after the start, then one for each request. `sentence` begins with file and line. */
-export type MergeReply =
-  | { readonly kind: "ready" }
-  | { readonly kind: "merged"; readonly content: Content }
-  | { readonly kind: "failed"; readonly sentence: string };
+import { lastingCopy } from "../../util/bytes.js";
+import { type MergeFunction, mergeWith } from "./contract.js";
+import type { MergeReply, MergeRequest } from "./messages.js";
 
 const url = workerData as string;
 const file = fileURLToPath(url);
 const SYNTAX_MS_MAX = 5000;
 const port = parentPort;
-assert(port !== null, "this file runs as a thread of Merger");
+assert(port !== null, "this file runs as a thread of process.ts");
 
 function send(message: MergeReply): void {
   port?.postMessage(message);
@@ -74,7 +65,9 @@ function describeThrown(error: unknown): string {
 
 async function run(merge: MergeFunction, { contents, bucket, key }: MergeRequest): Promise<void> {
   try {
-    const merged = await mergeWith(merge, contents, { bucket, key });
+    // The values are views of one message, but the function may use the `buffer` of each.
+    const siblings = contents.map(({ contentType, value }) => ({ contentType, value: lastingCopy(value) }));
+    const merged = await mergeWith(merge, siblings, { bucket, key });
     if (typeof merged === "string") fail(`${file}: ${merged}`);
     else send({ kind: "merged", content: merged });
   } catch (error) {

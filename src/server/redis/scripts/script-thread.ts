@@ -15,7 +15,8 @@ const THREAD = new ThreadFile(
   new URL("./worker.js", import.meta.url),
   hasTag("kind", ["ready", "missing", "done", "refused"]),
 );
-const OPTIONS = { resourceLimits: { maxOldGenerationSizeMb: 512 } };
+/** The thread sees neither the arguments nor the environment of the node, which may hold secrets. */
+const OPTIONS = { argv: [], execArgv: [], env: {}, resourceLimits: { maxOldGenerationSizeMb: 512 } };
 const INSTALL = "run npm install lua-redis-wasm@1.5.0 where murmurdb is installed, on every node";
 const START_MS_MAX = 30_000;
 /** After a thread could not start, scripts are refused for so long without another try. */
@@ -32,10 +33,13 @@ interface ScriptCall {
 }
 
 export class ScriptThread {
-  private readonly thread = new UserCodeThread<ScriptRequest, ThreadMessage>(THREAD, {
-    onMessage: (message) => this.onMessage(message),
-    onBroken: (reason) => this.onBroken(explained(reason)),
-  });
+  private readonly thread = new UserCodeThread<ScriptRequest, ThreadMessage>(
+    (listener) => THREAD.start(OPTIONS, listener),
+    {
+      onMessage: (message) => this.onMessage(message),
+      onBroken: (reason) => this.onBroken(explained(reason)),
+    },
+  );
   /** When the first thread was ready. Until then no script has waited for another. */
   private firstReadyMs = 0;
   private waiting: ScriptCall[] = [];
@@ -79,7 +83,7 @@ export class ScriptThread {
 
   private startIfNeeded(): void {
     if (this.waiting.length === 0 || this.thread.isStarted) return;
-    this.thread.start(OPTIONS);
+    this.thread.start();
     this.thread.expectMessage(START_MS_MAX, "their thread took too long to start");
   }
 
