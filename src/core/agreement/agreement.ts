@@ -31,7 +31,7 @@ import {
   type WriteOutcome,
   type WriteRequest,
 } from "../coordinator/requests.js";
-import { type Agreed, agreed, contextOf, NO_VERSION } from "../crdt/agreement/agreed.js";
+import { type Agreed, agreed, contextOf, NO_VERSION, transactedUsOf } from "../crdt/agreement/agreed.js";
 import { isDue } from "../crdt/agreement/agreed-expiry.js";
 import { hasWaitingChange, type Lock, type Slot } from "../crdt/agreement/slot.js";
 import { highestTimeUs, isEmptyContext, lastStampOf } from "../crdt/causal-context.js";
@@ -266,7 +266,9 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
   /** A value that is due at `nowMs` is hidden. At the time 0 none is due. */
   private succeed(state: Agreed | undefined, nowMs: number): void {
     const { deps, request, place } = this;
-    const whole = agreed.view(state, nowMs);
+    const plain = agreed.view(state, nowMs);
+    const transactedUs = state === undefined ? 0 : transactedUsOf(state);
+    const whole = transactedUs === 0 ? plain : { contents: plain.contents, context: plain.context, transactedUs };
     const cached = state && request.isInParts === true && deps.collections.onAgreedValue(place.storageKey, state);
     const view = cached ? { ...whole, indexed: cached.json } : whole;
     this.done({ ok: true, view, replicas: this.calls.report(), repaired: [] });

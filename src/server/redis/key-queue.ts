@@ -40,8 +40,8 @@ const ENTRIES_MAX = 16_384;
 
 export class KeyQueue {
   private readonly queues = new KeyQueues<Target, ChangeGroup, Waiting>((_target, queue) => this.runNext(queue));
-  /** The keys of changes that have joined a group, and so have no entries of their own. */
-  private joinedKeys = 0;
+  /** The keys under way that have no entries of their own: of changes that have joined a group, and of large reads. */
+  private unqueuedKeys = 0;
   private groups = 0;
 
   constructor(
@@ -50,11 +50,11 @@ export class KeyQueue {
   ) {}
 
   get isCrowded(): boolean {
-    return this.queues.entries + this.joinedKeys >= CROWDED_ENTRIES;
+    return this.queues.entries + this.unqueuedKeys >= CROWDED_ENTRIES;
   }
 
   get isFull(): boolean {
-    return this.queues.entries + this.joinedKeys >= ENTRIES_MAX;
+    return this.queues.entries + this.unqueuedKeys >= ENTRIES_MAX;
   }
 
   /**
@@ -71,16 +71,21 @@ export class KeyQueue {
   }
 
   /** Queues a change of several keys. It runs when its group is the first in the queues of all keys of the group. */
-  async addToAll(change: QueuedChange, maker: Pick<AtomicChanges, "make">): Promise<Reply[] | undefined> {
+  addToAll(change: QueuedChange, maker: Pick<AtomicChanges, "make">): Promise<Reply[] | undefined> {
     const targets = keysOf(change);
     const group = this.groupToJoin(change, targets) ?? this.newGroup(change, maker);
     const joined = targets.filter(({ id }) => group.ids.has(id)).length;
     this.queues.place(group, targets);
-    this.joinedKeys += joined;
+    return this.countKeys(joined, group.add(change));
+  }
+
+  /** Counts so many keys as under way until `work` has ended. */
+  async countKeys<Result>(keys: number, work: Promise<Result>): Promise<Result> {
+    this.unqueuedKeys += keys;
     try {
-      return await group.add(change);
+      return await work;
     } finally {
-      this.joinedKeys -= joined;
+      this.unqueuedKeys -= keys;
     }
   }
 

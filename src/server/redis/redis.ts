@@ -8,7 +8,8 @@
  *   key-changes.ts   they work on a draft of the key, which node-requests.ts reads and writes
  *   reply-queue.ts   its reply waits for those before it
  *
- * several-keys.ts chooses how a command on several keys runs, and atomic-changes.ts makes a transaction of it.
+ * several-keys.ts chooses how a command on several keys runs. atomic-changes.ts makes a transaction of it, and
+ * large-reads.ts runs those that read many exact keys.
  */
 
 import type { Socket } from "node:net";
@@ -32,6 +33,7 @@ export function redisProtocol(edge: Edge): ExtraProtocol {
   const node = {
     edge,
     requests,
+    changes,
     keyspace: new Keyspace(edge),
     queue: new KeyQueue(changes, edge.limits),
     atomicChanges: new AtomicChanges(changes, requests, edge, counts),

@@ -1,9 +1,11 @@
 /**
- * Chooses how a command on several keys runs: atomically, step after step, or with all its keys side by side.
+ * Chooses how a command on several keys runs: atomically, as a large read, step after step, or with all its keys side by side.
  */
+import { TRANSACTION_KEYS_MAX } from "../../core/agreement/transactions/transaction-api.js";
 import { type AtomicChange, keysOf, mayWrite } from "./atomic-changes.js";
-import { type CommandCall, joinReplies, OVERWRITES, type Plan } from "./command.js";
+import { type CommandCall, joinReplies, laneOf, OVERWRITES, type Plan, STEPS_MAX } from "./command.js";
 import type { Target } from "./keyspace.js";
+import { LargeRead } from "./large-reads.js";
 import { isQuorum, type Levels, levelBeforeWrite } from "./levels.js";
 import { ATOMIC_KEYS_MAX } from "./node-requests.js";
 import { asRefusal, Refusal, type Reply } from "./reply.js";
@@ -15,23 +17,36 @@ export async function performOnSeveral(session: Session, plan: Plan, call: Comma
     return session.perform(plan, call);
   const change: AtomicChange = { steps: plan.steps, targets: session.targetsOf(plan, call), watched: [] };
   const isAgreed = change.targets.every(({ kind }) => kind === "agreed");
+  if (isAgreed && !plan.isAtomic && isLargeRead(session, change, call)) {
+    const { node, account } = session;
+    const read = new LargeRead(node, plan.steps, change.targets, account);
+    return joinReplies(plan, await node.queue.countKeys(Math.min(plan.steps.length, STEPS_MAX), read.run()));
+  }
   if (isAgreed && (plan.isAtomic || isMadeAtomic(session, change, call))) {
     return joinReplies(plan, (await session.changeAtomically(change, call)) as Reply[]);
   }
   return plan.isAtomic ? stepByStep(session, plan, change.targets, call) : session.perform(plan, call);
 }
 
+function isLargeRead(session: Session, change: AtomicChange, call: CommandCall): boolean {
+  // In the usual lane, only the queues of the keys keep the order of a connection.
+  if (mayWrite(change) || laneOf(call) === "keys") return false;
+  return keysOf(change).length > TRANSACTION_KEYS_MAX && readsAtQuorum(session, change, call);
+}
+
 /**
- * Whether a command that could also run key by key is atomic on these exact keys. Reads and deletes go key by key above
- * the limit, since they leave no mixture of values. An MSET never does, and is refused there.
+ * Whether a command that could also run key by key is atomic on these exact keys. Deletes go key by key above the limit,
+ * since they leave no mixture of values. An MSET never does, and is refused there.
  */
-function isMadeAtomic({ node }: Session, change: AtomicChange, { levels }: CommandCall): boolean {
+function isMadeAtomic(session: Session, change: AtomicChange, call: CommandCall): boolean {
   if (change.steps[0]?.use === OVERWRITES) return true;
   if (keysOf(change).length > ATOMIC_KEYS_MAX) return false;
-  // A client that has chosen another level for its reads gets that level.
-  return (
-    mayWrite(change) || change.targets.every(({ settings }) => isQuorum(levels.read ?? "QUORUM", settings, node.edge))
-  );
+  return mayWrite(change) || readsAtQuorum(session, change, call);
+}
+
+/** A client that has chosen another level for its reads gets that level, key by key. */
+function readsAtQuorum({ node }: Session, { targets }: AtomicChange, { levels }: CommandCall): boolean {
+  return targets.every(({ settings }) => isQuorum(levels.read ?? "QUORUM", settings, node.edge));
 }
 
 /** Later steps write what this one reads. After a weak read, RENAME could move a stale value and delete the latest. */

@@ -5,6 +5,9 @@
  * A transfer's conditions would stop its second commit even if its name did not. So some clients write two notices
  * without any condition. Some transfers write a receipt, which nobody reads before the end, so only the nodes' upkeep
  * finds a lock that is left on it.
+ *
+ * Some clients read all keys as a large MGET does, slowly and without a snapshot. Others book 0 by a single write, which
+ * hides the version of the transaction before it.
  */
 
 import type {
@@ -24,17 +27,23 @@ import type { ClientHost } from "../client-host.js";
 import { failureText } from "../trace.js";
 import { endOf } from "./history.js";
 import { bookingText, Ledger } from "./ledger.js";
-import { type AgreedLoad, cellNamed, putOf, textIn, unchangedSince } from "./load.js";
+import { type AgreedLoad, cellNamed, putOf, requestFor, textIn, unchangedSince } from "./load.js";
+import { UntornReader } from "./untorn-reader.js";
 
 export const TRANSFER_PROBES = {
   repeated: "a repeated transaction learned of its commit",
   moving: "a transaction committed while the layout changed",
+  readAgain: "a transaction made an untorn read go back to its keys",
 } as const;
 
 const NOTICES: readonly string[] = ["notice 1", "notice 2"];
 /** The short deadline ends some transactions half-way. */
 const TIMEOUTS_MS: readonly number[] = [100, 2000, 2000, 2000];
 const REPEAT_AFTER_MS: readonly number[] = [5, 300, 2000];
+const KINDS = ["transfer", "transfer", "transfer", "skew", "notice", "audit", "glance", "survey", "single"] as const;
+/** The longest pause of an untorn read before each of its keys. */
+const KEY_PAUSES_MS: readonly number[] = [0, 20, 200];
+const UNTORN_TIMEOUT_MS = 2000;
 const RECEIPT_CHANCE = 0.6;
 /** The last read takes all keys in one request. */
 const KEYS_MAX = 40;
@@ -63,10 +72,12 @@ export class Transfers implements AgreedLoad {
 
   begin(node: NodeId): void {
     const { random } = this.host;
-    const kind = pick(random, ["transfer", "transfer", "transfer", "skew", "notice", "audit", "glance"] as const);
+    const kind = pick(random, KINDS);
     if (kind === "transfer") this.transfer(node);
     else if (kind === "skew") this.trySkew(node);
     else if (kind === "notice") this.writeNotices(node);
+    else if (kind === "survey") this.readUntorn(node);
+    else if (kind === "single") this.bookSingly(node);
     else this.read(node, kind === "audit" ? [...this.accounts, ...NOTICES] : [pick(random, this.accounts)], () => {});
   }
 
@@ -89,6 +100,35 @@ export class Transfers implements AgreedLoad {
       if (!outcome.ok) return;
       check(outcome.views);
       cluster.clock.after(0, () => onViews(outcome.views));
+    });
+  }
+
+  private readUntorn(node: NodeId): void {
+    const { cluster, random, checks, noted, violations } = this.host;
+    const keys = shuffled(random, [...this.accounts, ...NOTICES]);
+    const name = `untorn read ${++this.reads} of accounts at ${node}`;
+    const check = this.beginRead(name, keys);
+    const pauseMsMax = pick(random, KEY_PAUSES_MS);
+    const beforeKey = (_index: number, goOn: () => void) => cluster.clock.after(between(random, 0, pauseMsMax), goOn);
+    const order = { keys: keys.map(cellNamed), mayLock: happens(random, 0.5), timeoutMs: UNTORN_TIMEOUT_MS, beforeKey };
+    new UntornReader(cluster, node, order, ({ rounds, views }) => {
+      if (!order.mayLock && rounds.some(({ kind }) => kind === "together")) violations.push(`${name} may take locks`);
+      if (views === undefined) return;
+      if (rounds.length > 2) noted.add(TRANSFER_PROBES.readAgain);
+      checks.count("transactionUntorn");
+      check(views);
+    }).begin();
+  }
+
+  private bookSingly(node: NodeId): void {
+    const { cluster, random } = this.host;
+    const key = pick(random, this.accounts);
+    this.read(node, [key], (views) => {
+      if (!this.host.serves(node)) return;
+      const view = views[0] as View;
+      const op = putOf(textIn(view) + bookingText(this.ledger.newCall([key]), 0));
+      const request = { ...requestFor(key), op, context: view.context, condition: unchangedSince(view) };
+      cluster.member(node).write(request, () => {});
     });
   }
 

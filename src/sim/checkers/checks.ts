@@ -48,6 +48,7 @@ export const CHECKS = {
   lateWrite: "agreement: a write that its client has given up in a socket undoes no later one",
   transactionSum: "transactions: the accounts keep their sum",
   transactionWhole: "transactions: all writes are seen, or none",
+  transactionUntorn: "transactions: a read of many keys, which is no snapshot, sees all writes or none",
   transactionChecks: "transactions: what a commit has checked was current, and there is no write skew",
   transactionOnce: "transactions: a call commits once, and never if refused",
   indexItems: "indexes: items match and are in order",

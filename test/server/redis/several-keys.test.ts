@@ -76,7 +76,7 @@ test("several exact keys", async (context) => {
     assert.deepEqual(await exec(...increments.slice(1)), Array(1000).fill(1));
   });
 
-  await context.test("beyond that, reads and deletes go key by key", async () => {
+  await context.test("beyond that, reads and deletes are still made", async () => {
     await client.expect(
       [
         ["MGET", ...names(1001)],
@@ -84,6 +84,22 @@ test("several exact keys", async (context) => {
       ],
       [["UNLINK", ...names(1001)], 1000],
     );
+  });
+
+  await context.test("a large read keeps its place in a pipeline, and may name a key twice", async () => {
+    const keys = [...names(101), "many0"];
+    const replies = await client.pipeline([
+      "SET many0 before",
+      ["MGET", ...keys],
+      ["EXISTS", ...keys],
+      "DEL many0",
+      "SADD many100 member",
+      ["SUNION", ...keys],
+      ["ZUNION", String(keys.length), ...keys],
+      "DEL many100",
+    ]);
+    const values = ["before", ...Array(100).fill(null), "before"];
+    assert.deepEqual(replies, ["+OK", values, 2, 1, 1, ["member"], ["member"], 1]);
   });
 
   await context.test("a transaction that writes too many bytes is refused whole", async () => {

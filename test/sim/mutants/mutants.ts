@@ -37,6 +37,7 @@ import { TABLE_MUTANTS } from "./table-mutants.js";
 import { TICKET_MUTANTS } from "./ticket-mutants.js";
 import { HINT_MUTANTS, REAPER_MUTANTS } from "./tombstone-mutants.js";
 import { DIRECTED_TRANSACTION_MUTANTS, TRANSACTION_MUTANTS } from "./transaction-mutants.js";
+import { UNTORN_READ_MUTANTS } from "./untorn-read-mutants.js";
 import { LATTICE_MUTANTS, MINTING_MUTANTS } from "./update-mutants.js";
 import { VALIDATION_MUTANTS } from "./validation-mutants.js";
 
@@ -65,6 +66,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DIRECTORY_MUTANTS,
   ...TRANSACTION_MUTANTS,
   ...DIRECTED_TRANSACTION_MUTANTS,
+  ...UNTORN_READ_MUTANTS,
   ...TICKET_MUTANTS,
   ...PROPOSER_MUTANTS,
   ...ITEM_MUTANTS,

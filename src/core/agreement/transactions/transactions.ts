@@ -1,12 +1,12 @@
 /**
  * Where clients' transactions enter a node: refuses those that cannot succeed before they lock anything, and begins the
- * others (queued-transaction.ts, read-together.ts).
+ * others (queued-transaction.ts, read-together.ts, untorn-read.ts).
  */
 
 import { bytesToMapKey, compareBytes } from "../../../util/bytes.js";
 import { RequestTime } from "../../../util/request-time.js";
 import { isAgreed } from "../../coordinator/deps.js";
-import { hereOf, locate, locateRecord } from "../../coordinator/locate.js";
+import { hereOf, locate, locateRecord, storageKeyOf } from "../../coordinator/locate.js";
 import { planFor } from "../../coordinator/quorum.js";
 import { type Failed, type Failure, failureBeforeSending, refusalToStamp } from "../../coordinator/requests.js";
 import { skewMsMax } from "../../replica/entry-age.js";
@@ -28,8 +28,12 @@ import {
 } from "./transaction-api.js";
 import { failedWith, type TransactionDeps } from "./transaction-attempt.js";
 import { OUTCOME_LOST } from "./transaction-finish.js";
+import { UntornRead } from "./untorn-read.js";
 
 type Done = (outcome: TransactOutcome) => void;
+
+/** The most own records that one turn looks up for an untorn read. */
+const LOOKUPS_MAX = 1000;
 
 const DROPPED = "one of the buckets was dropped after the transaction began";
 
@@ -62,6 +66,20 @@ export class Transactions {
     if (refusal !== undefined) return done(refusal);
     const time = new RequestTime(this.deps.clock, request.timeoutMs);
     new ReadTogether(this.deps, keys, time, request.allowance).begin(done);
+  }
+
+  /** Begins an untorn read. This node's own records tell which transactions have committed before it. */
+  beginUntornRead(keys: readonly TransactionKey[], mayLock: boolean, done: (read: UntornRead) => void): void {
+    const { deps } = this;
+    const knownUs: number[] = [];
+    const lookUpSome = (): void => {
+      for (const address of keys.slice(knownUs.length, knownUs.length + LOOKUPS_MAX)) {
+        knownUs.push(deps.versionHere(storageKeyOf(deps, address)).timeUs);
+      }
+      if (knownUs.length < keys.length) deps.clock.after(0, lookUpSome);
+      else done(new UntornRead(knownUs, mayLock, () => deps.clusterVersion.has(13)));
+    };
+    lookUpSome();
   }
 
   /** Makes all writes or none; `done` is called exactly once. */

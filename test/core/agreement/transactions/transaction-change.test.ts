@@ -37,6 +37,13 @@ test("an attempt that has locked its first key commits in spite of the verdict o
   assert.ok(commits([LOCK, 5], [PLAIN_VERDICT, 9], [DECIDE, 5]));
 });
 
+test("an attempt below the mark of a transaction hears that it is overtaken, and not that it is barred", () => {
+  const cell = { ...UNTOUCHED, version: at(9, 1n), barredUs: 9 };
+  const request = { ...READING, op, id: changeIdOf("call", op), storageKey, version: at(5, 1n) };
+  const judged = judgePhase(cell, request, DECIDE, { ballot: at(10, 1n), nowMs: 0, limits: DEFAULT_LIMITS });
+  assert.equal(judged.kind === "same" && judged.status, "overtaken");
+});
+
 test("an attempt never commits after its own verdict", () => {
   assert.ok(!commits([LOCK, 5], [PLAIN_VERDICT, 5], [DECIDE, 5]));
   assert.ok(!commits([PLAIN_VERDICT, 5], [LOCK, 5], [DECIDE, 5]));
