@@ -68,6 +68,10 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "SET, GET and INCR by redis-benchmark, singly and in pipelines, beside Redis",
       load: () => import("./redis/redis-benchmark.js"),
     },
+    "large-reads": {
+      purpose: "the rate of SETs beside large MGETs of their exact keys, against that beside pipelines of GETs",
+      load: () => import("./redis/large-reads.js"),
+    },
     dynamodb: {
       purpose: "CPU time of GetItem and PutItem, beside an agreed bucket over our HTTP, and dynalite",
       load: () => import("./dynamodb/items.js"),

@@ -1,6 +1,8 @@
 /** The loads of the heavy caller. Each is legal, has the normal priority, and keeps a number of calls in flight. */
 import { randomBytes } from "node:crypto";
+import type { Redis } from "ioredis";
 import type { MurmurClient } from "../../src/client/client.js";
+import { keyName } from "../../src/testing/load/plan.js";
 import type { ClusterOptions } from "../../src/testing/start-cluster.js";
 import { inFlight } from "../shared/closed-loop.js";
 
@@ -21,6 +23,10 @@ const THREE_REGIONS: Layout = {
     distanceMs: 40,
   },
 };
+/** The light caller's bucket is agreed here, and Redis' clients find its keys. */
+const EXACT_KEYS: Layout = {
+  cluster: { buckets: { values: { writes: "agreed" } }, redis: { rules: [{ keys: "*", bucket: "values" }] } },
+};
 
 export interface HeavyLoad {
   readonly name: string;
@@ -32,7 +38,7 @@ export interface HeavyLoad {
   /** Writes the data that the calls need. */
   readonly fill?: (db: MurmurClient) => Promise<unknown>;
   /** Makes the call with this number, and resolves with its number of items. It fails if any of them does. */
-  readonly call: (db: MurmurClient, number: number) => Promise<number>;
+  readonly call: (db: MurmurClient, number: number, redis: () => Redis) => Promise<number>;
 }
 
 export const BUCKETS = { tags: { type: "set" }, orders: { indexes: { byTown: ["town"] } } } as const;
@@ -46,6 +52,7 @@ const SET_ELEMENTS = 50_000;
 const PAGE_ITEMS = 1000;
 const TOWNS = 2;
 const FILLED_AT_ONCE = 1000;
+const MGET_KEYS = numbersFrom(0, PAGE_ITEMS).map(keyName);
 
 function numbersFrom(first: number, length: number): number[] {
   return Array.from({ length }, (_, index) => first + index);
@@ -128,6 +135,13 @@ export const HEAVY_LOADS: readonly HeavyLoad[] = [
   { name: "middling-batches", text: "500 batches of 16 puts", callsInFlight: 500, call: batchesOf(16) },
   // This row is the last of its layout, because a cluster that it overwhelms has hints to deliver afterwards.
   { name: "many-batches", text: "32 batches of 1,000 puts", callsInFlight: 32, call: batchesOf(1000) },
+  {
+    name: "large-mget",
+    text: "3 MGETs of 1,000 exact keys, which the light caller reads and writes too",
+    layout: EXACT_KEYS,
+    callsInFlight: 3,
+    call: async (_db, _number, redis) => (await redis().mget(MGET_KEYS)).length,
+  },
   {
     name: "fresh-nodes",
     text: "12 batches of 1,000 puts, on five fresh nodes",

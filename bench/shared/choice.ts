@@ -25,6 +25,7 @@ export const COMPARISONS: readonly string[] = [
   "transactions",
   "chores",
   "neighbours",
+  "large-reads",
   "limping",
 ];
 
