@@ -370,3 +370,11 @@ test("values are left out of a batch's answer when there is no room for them", a
     ],
   );
 });
+
+test("a value that the batch has dropped is left out, and is not shown as empty", async () => {
+  const context = contextUpTo({ timeUs: NOW_MS * 1000, actor: ACTOR });
+  edge.store.writeOutcome = { ok: true, context, isViewDropped: true, replicas: [] };
+  const writes = [{ bucket: "tags", key: "a", op: { add: ["red"] } }];
+  const [result] = (await post("/v1/batch", { writes })).json.results as { status: number; value?: string }[];
+  assert.deepEqual([result?.status, result?.value], [204, undefined]);
+});

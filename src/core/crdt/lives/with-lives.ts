@@ -24,6 +24,7 @@
 import { type Context, contextOfDot, lastStampOf } from "../causal-context.js";
 import { isWholeWhenPruned } from "../dot-store.js";
 import type { Lattice, Lives, Part, View } from "../lattice.js";
+import { withExpiry } from "../lazy-fields.js";
 import { expiryOf, NEVER_MS, type Op, type StampedChange, type UnstampedChange } from "../operation.js";
 import { compareStamps, type Stamp } from "../stamp.js";
 import { idMethods } from "./ids-in-lives.js";
@@ -125,7 +126,7 @@ function viewOf<Inner>(
   const view = innerView(value, nowMs);
   if (deadlineMs === NEVER_MS) return { ...view, history };
   const { context, collection } = view;
-  const contents = view.contents.map((content) => ({ ...content, expiresAtMs: deadlineMs }));
+  const contents = view.contents.map((content) => withExpiry(content, deadlineMs));
   if (collection === undefined) return { contents, context, history };
   return { contents, context, history, collection: { ...collection, expiresAtMs: deadlineMs } };
 }

@@ -235,3 +235,15 @@ test("a batch finds the same as single reads, after any writes, and whichever ow
     { numRuns: 60 },
   );
 });
+
+test("a batch keeps no more new values of sets than its response has room for", () => {
+  const cluster = clusterOf({ limits: { batchAnswerBytesMax: 2 ** 20 }, buckets: { b: { type: "set" } } });
+  const add = Array.from({ length: 100 }, (_, index) => String(index).padEnd(3000, "e"));
+  const op: Op = { kind: "edit-set", add, remove: [] };
+  const { writes } = cluster.batch("n1", {
+    reads: [],
+    writes: keysNamed(6).map((key) => ({ ...writing(key, ""), op })),
+  });
+  const kept = writes.map((outcome) => outcome.ok && (outcome.isViewDropped ? outcome.view : "value"));
+  assert.deepEqual(kept.sort(), ["value", "value", "value", undefined, undefined, undefined]);
+});
