@@ -77,7 +77,7 @@ const COUNTING_PATTERNS = "patterns of ";
 /** How long a peer counts as stalled after it was last late, unless it responds in time before. */
 const STALLED_MS = 5000;
 
-/** Peers do not wait for a node that matches slowly. Beyond so many waiting bytes, it drops their messages. */
+/** Peers do not wait for a node that delivers slowly. Beyond so many waiting bytes, it drops their messages. */
 const WAITING_BYTES_MAX = 32 * 1024 * 1024;
 const MESSAGE_BYTES = 256;
 
@@ -332,6 +332,7 @@ export class PubSub {
     }
     const byName = (isDirect ? inbox : channel).get(message.channel) ?? [];
     const matched = [...byName, ...(isDirect ? [] : this.byPattern(message.channel))];
+    this.deliveries.countSubscribers(matched.length, message.channel.length + message.bytes.length);
     this.deps.turn.afterwards(() => {
       for (const subscriber of matched) subscriber.onMessage(message);
     });

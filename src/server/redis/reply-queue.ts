@@ -4,13 +4,14 @@
  *
  * A long reply waits as bytes, outside the heap: as a text that was joined from many pieces it would take several times
  * its length. The exception is a *shared* reply, whose large values other replies have too. It stays a text, which only
- * points to them, until there is room for its copy. A long published message is never copied (shared-message.ts).
+ * points to them, until there is room for its copy. A long published message is never copied (edge/shared-message.ts).
  */
 import type { Socket } from "node:net";
 import type { Edge } from "../edge/edge.js";
+import { JoinedWrites } from "../edge/joined-writes.js";
 import type { Account, PipelinedClient } from "../edge/read-budget.js";
+import type { MessageHolder, SharedMessage } from "../edge/shared-message.js";
 import { causesResending, markedAsPipelined } from "./resending.js";
-import type { MessageHolder, SharedMessage } from "./shared-message.js";
 import type { Statistics } from "./statistics.js";
 
 /** The most commands of one connection whose replies have not been sent. Further commands wait in the socket. */
@@ -26,6 +27,14 @@ const SHORT_BYTES_MAX = 4096;
 /** A message goes to the socket in pieces of this size, because TLS makes a copy of all that it gets. */
 const PIECE_BYTES = 64 * 1024;
 
+/**
+ * Whether a reply waits as a text that points to its values. Nobody may look at a character of such a text, since V8
+ * then copies all of it. It is never an error.
+ */
+export function isSharedReply(text: string, ownBytes: number): boolean {
+  return text.length > SHORT_BYTES_MAX && 2 * ownBytes <= text.length;
+}
+
 export interface PendingReply {
   readonly account: Account | undefined;
   /** The encoded reply; undefined while its command is under way. */
@@ -35,6 +44,8 @@ export interface PendingReply {
   causesResending: boolean;
   /** Set for the refusal of a late write on a connection that ends. Without a reply, its client sends the write again. */
   mayBeWithheld?: true;
+  /** Set if `data` is one or more whole published messages. */
+  isShortMessage?: true;
   /** Set if `data` is the part of a published message that is still to be written. */
   message: { readonly shared: SharedMessage; readonly holder: MessageHolder } | undefined;
 }
@@ -42,6 +53,7 @@ export interface PendingReply {
 export class ReplyQueue implements PipelinedClient {
   waitingRequests = 0;
   private readonly pending: PendingReply[] = [];
+  private readonly writes: JoinedWrites;
   private bytes = 0;
   /** The bytes of the unsent messages that count toward other connections. */
   private borrowedBytes = 0;
@@ -52,7 +64,9 @@ export class ReplyQueue implements PipelinedClient {
     readonly socket: Socket,
     private readonly edge: Pick<Edge, "backPressure" | "readBudget" | "limits">,
     private readonly counts: Pick<Statistics, "outputBytes">,
-  ) {}
+  ) {
+    this.writes = new JoinedWrites(socket);
+  }
 
   /** Lets `BackPressure` reach the socket as it does for an HTTP response, by `req.socket`. */
   get req(): this {
@@ -65,7 +79,7 @@ export class ReplyQueue implements PipelinedClient {
   }
 
   get unreadBytes(): number {
-    return this.socket.destroyed ? 0 : this.socket.writableLength + this.bytes;
+    return this.socket.destroyed ? 0 : this.socket.writableLength + this.writes.heldBytes + this.bytes;
   }
 
   get isEmpty(): boolean {
@@ -90,6 +104,20 @@ export class ReplyQueue implements PipelinedClient {
 
   add(text: string): void {
     this.fill(this.reserve(undefined), text);
+  }
+
+  /** Short messages that wait behind a long one are joined, since each would take many times its bytes on the heap. */
+  addShortMessage(text: string): void {
+    const last = this.pending.at(-1);
+    const isJoined = last?.isShortMessage && this.pending[0]?.message && last.bytes + text.length <= SHORT_BYTES_MAX;
+    if (!isJoined) {
+      const reply = this.reserve(undefined);
+      reply.isShortMessage = true;
+      return this.fill(reply, text);
+    }
+    last.data = [last.data, text].join("");
+    last.bytes += text.length;
+    this.bytes += text.length;
   }
 
   addMessage(shared: SharedMessage): void {
@@ -121,10 +149,10 @@ export class ReplyQueue implements PipelinedClient {
   fill(reply: PendingReply, text: string, ownBytes = text.length): void {
     const { socket, edge } = this;
     const isShort = text.length <= SHORT_BYTES_MAX;
-    const isShared = !isShort && 2 * ownBytes <= text.length;
+    const isShared = isSharedReply(text, ownBytes);
     reply.data = socket.destroyed ? "" : isShort || isShared ? text : Buffer.from(text, "latin1");
     reply.bytes = isShared ? ownBytes : text.length;
-    reply.causesResending = causesResending(text);
+    reply.causesResending = !isShared && causesResending(text);
     this.bytes += reply.bytes;
     const bytesMax = Math.max(BACKLOG_BYTES_MAX, edge.limits.answerBytesPendingMax);
     if (!isShort && this.writableLength > bytesMax) edge.backPressure.cut(this);
@@ -139,6 +167,7 @@ export class ReplyQueue implements PipelinedClient {
     const { pending } = this;
     let short = "";
     let count = 0;
+    if (!this.writes.isBehind) this.flush();
     for (const reply of pending) {
       const { data: known, bytes, causesResending, message } = reply;
       if (message !== undefined) {
@@ -172,6 +201,11 @@ export class ReplyQueue implements PipelinedClient {
     return count > 0;
   }
 
+  /** Gives the socket all that was sent, as before its end. */
+  flush(): void {
+    if (this.writes.heldBytes > 0 && this.socket.writable) this.writes.flush();
+  }
+
   /**
    * Whether the refusal at this place must be sent, because another reply follows it. Once all from there on are known
    * to be such refusals, they are dropped.
@@ -196,7 +230,7 @@ export class ReplyQueue implements PipelinedClient {
       reply.bytes -= piece.length;
       this.bytes -= piece.length;
       this.counts.outputBytes += piece.length;
-      socket.write(piece, reply.bytes === 0 ? release : undefined);
+      this.writes.write(piece, reply.bytes === 0 ? release : undefined);
       if (reply.bytes === 0) return true;
     }
     this.bytes -= reply.bytes;
@@ -216,6 +250,6 @@ export class ReplyQueue implements PipelinedClient {
     const isLong = data.length > SHORT_BYTES_MAX;
     if (isLong && socket.writableCorked === 0) socket.cork();
     // A socket would keep a text on the heap until the client has read it.
-    socket.write(isLong && typeof data === "string" ? Buffer.from(data, "latin1") : data, "latin1");
+    this.writes.write(isLong && typeof data === "string" ? Buffer.from(data, "latin1") : data);
   }
 }

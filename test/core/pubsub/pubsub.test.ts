@@ -177,3 +177,19 @@ test("a batch whose matching takes long is delivered over several turns, in its 
   publish(cluster, "n1", "a", "last");
   assert.deepEqual(heard[0], [...texts, ...texts, "last"]);
 });
+
+test("messages to many subscribers are delivered over several turns, in their order", () => {
+  const cluster = started();
+  const all = Array.from({ length: 2000 }, () => listen(cluster, "n1", "a").heard);
+  const texts = Array.from({ length: 50 }, (_, index) => String(index));
+  const counts: unknown[] = [];
+  for (const text of texts) {
+    cluster
+      .member("n1")
+      .pubsub.publish([{ channel: "a", bytes: utf8(text) }], ({ receivers }) => counts.push(receivers[0]));
+  }
+  assert.ok((all[0] as string[]).length < texts.length / 2);
+  cluster.runUntil(() => counts.length === texts.length);
+  assert.deepEqual(counts, Array(texts.length).fill(all.length));
+  for (const heard of all) assert.deepEqual(heard, texts);
+});

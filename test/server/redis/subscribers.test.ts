@@ -1,7 +1,7 @@
 /** Large messages to many of Redis' subscribers, and the limit on patterns. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SharedMessage } from "../../../src/server/redis/shared-message.js";
+import { SharedMessage } from "../../../src/server/edge/shared-message.js";
 import { eventually } from "../../eventually.js";
 import { nodeFor } from "./harness.js";
 

@@ -13,8 +13,10 @@ import { type PublishedMessage, scopeOf, type Topic } from "../../../core/pubsub
 import { asBuffer, textOf } from "../../../util/bytes.js";
 import { ANY_TOKEN } from "../../edge/access.js";
 import type { Edge } from "../../edge/edge.js";
+import { COPIED_BYTES_MAX, SharedMessage } from "../../edge/shared-message.js";
 import { DRAINING } from "../server/connections.js";
 import { beginEvents } from "./events.js";
+import { SubscriberOutput } from "./subscriber-output.js";
 
 export interface SubscriptionChange {
   readonly isAdded: boolean;
@@ -79,14 +81,18 @@ export class Subscriptions {
   }
 }
 
-/** The fields of a message's event. They are encoded once, however many streams get them. */
-const encoded = new WeakMap<PublishedMessage, Buffer>();
+/** A text as the binary string of its UTF-8. */
+const binary = (text: string) => Buffer.from(text).toString("latin1");
 
-function fieldsOf(message: PublishedMessage): Buffer {
+/** The fields of a message's event. They are encoded once, however many streams get them. */
+const encoded = new WeakMap<PublishedMessage, string | SharedMessage>();
+
+function fieldsOf(message: PublishedMessage): string | SharedMessage {
   return encoded.getOrInsertComputed(message, ({ channel, bytes }) => {
     const text = textOf(bytes);
     const data = text === undefined ? { channel, base64: asBuffer(bytes).toString("base64") } : { channel, text };
-    return Buffer.from(`${JSON.stringify(data).slice(1)}\n\n`);
+    const fields = Buffer.from(`${JSON.stringify(data).slice(1)}\n\n`);
+    return fields.length <= COPIED_BYTES_MAX ? fields.toString("latin1") : new SharedMessage(fields);
   });
 }
 
@@ -99,12 +105,15 @@ class Stream {
   private readonly scopes = new Map<string, string | undefined>();
   /** Whether the client reads too slowly. It then gets nothing until it has read all that was sent. */
   private isDropping = false;
+  private readonly output: SubscriberOutput;
 
   constructor(
     private readonly edge: Edge,
     private readonly request: IncomingMessage,
     private readonly response: ServerResponse,
-  ) {}
+  ) {
+    this.output = new SubscriberOutput(response, edge.backPressure);
+  }
 
   /** Subscribes to the inbox, which also brings the gaps: once for the whole stream. */
   listen(): Problem | undefined {
@@ -152,25 +161,28 @@ class Stream {
   }
 
   send(event: string, data: object): void {
-    if (this.hasRoom()) this.response.write(`event: ${event}\ndata: ${JSON.stringify(data)}\n\n`);
+    if (this.hasRoom()) this.output.write(binary(`event: ${event}\ndata: ${JSON.stringify(data)}\n\n`));
   }
 
   end({ code, detail }: Problem): void {
-    const isRead = this.response.writableLength === 0;
+    const isRead = this.output.unreadBytes === 0;
     this.send("bye", { code, detail });
     if (isRead) this.response.end();
     else this.response.destroy();
   }
 
   private subscribe(topic: Topic): Cancel | undefined {
-    const head = `event: message\ndata: {${topic.kind === "pattern" ? `"pattern":${JSON.stringify(topic.name)},` : ""}`;
+    const pattern = topic.kind === "pattern" ? `"pattern":${JSON.stringify(topic.name)},` : "";
+    const head = binary(`event: message\ndata: {${pattern}`);
     const needs = [{ role: "read" as const, bucket: scopeOf(topic.name) }];
     const onMessage = (message: PublishedMessage) => {
       if (!this.hasRoom()) return;
       const refusal = this.edge.access?.rolesRefusal(this.request.headers, needs);
       if (refusal !== undefined) return this.end(refusal);
-      this.response.write(head);
-      this.response.write(fieldsOf(message));
+      const fields = fieldsOf(message);
+      if (typeof fields === "string") return this.output.write(head + fields);
+      this.output.write(head);
+      this.output.writeShared(fields);
     };
     // The subscription of the stream's inbox reports each gap, once for all topics.
     return this.edge.node.pubsub.subscribe(topic, { onMessage, onGap() {} });
@@ -179,7 +191,7 @@ class Stream {
   private hasRoom(): boolean {
     const { edge, response } = this;
     if (response.writableEnded || response.destroyed || this.isDropping) return false;
-    if (response.writableLength <= edge.limits.subscriberBytesPendingMax) return true;
+    if (this.output.unreadBytes <= edge.limits.subscriberBytesPendingMax) return true;
     this.isDropping = true;
     edge.meter.count("murmur_subscription_gaps_total", { cause: "slow" });
     response.once("drain", () => {
