@@ -31,6 +31,11 @@ const LIMITS = `at most ${ATOMIC_KEYS_MAX} keys, and writes at most ${TRANSACTIO
 export const TOO_LARGE: Refusal = unsupported(
   `an atomic change has ${LIMITS}; nothing was changed: split it, or send a pipeline without MULTI`,
 );
+/**
+ * The most memory of the values that a change has made at one time. It is far more than a change can write, because it
+ * may delete them again before its end.
+ */
+const MADE_BYTES_MAX = 128 * 1024 * 1024;
 /** The longest pause before the first retry. It grows with each try. */
 const PAUSE_MS = 5;
 const CONFLICTS = conflictErrors("these keys");
@@ -125,11 +130,15 @@ export class AtomicChanges {
       if (draft.changes.length > 0 || versionIn(view, draft) !== version) return undefined;
     }
     const replies: DeferredReply[] = [];
+    let madeBytes = 0;
     for (const [index, step] of withReplyLimit(change.steps).entries()) {
       const { draft } = keyOf(change.targets[index]);
       await keepPart(claim, replies.at(-1), this.edge.limits);
       await step.prepare?.(draft);
+      madeBytes -= draft.madeBytes;
       replies.push(await this.changes.slices.run(() => runStep(step, draft)));
+      madeBytes += draft.madeBytes;
+      if (madeBytes > MADE_BYTES_MAX) throw TOO_LARGE;
     }
     return replies;
   }

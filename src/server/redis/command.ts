@@ -9,12 +9,15 @@ import type { CommandTimes } from "./arrivals.js";
 import type { DeferredReply, Draft } from "./draft.js";
 import type { Target } from "./keyspace.js";
 import type { Levels } from "./levels.js";
+import { LongWork } from "./long-work.js";
 import { FailureRefusal } from "./node-requests.js";
 import {
+  asRefusal,
   checkReplyBytes,
   JobRefusal,
   NO_ROOM_FOR_REPLY,
   REPLY_BYTES_MAX,
+  REPLY_DROPPED,
   Refusal,
   type Reply,
   sizeOf,
@@ -70,6 +73,8 @@ export interface CommandStep {
   readonly prepare?: (draft: Draft) => Promise<void>;
   /** The size of this step's value, in a command that writes several values. */
   readonly bytes?: number;
+  /** The size of a large value that the step makes from next to nothing. It waits for room as a read of that size does. */
+  readonly madeBytes?: number | undefined;
 }
 
 export interface Plan {
@@ -78,7 +83,7 @@ export interface Plan {
    * Makes the command's reply from the replies of all steps. It is called once, when they are stored, so a script
    * publishes its messages here. A plan without `join` has exactly one step.
    */
-  readonly join?: (replies: readonly Reply[]) => Reply;
+  readonly join?: (replies: readonly Reply[]) => Reply | LongWork<Reply>;
   /** How refusals name the command, if an option decides which bucket it needs. An example is `SET NX`. */
   readonly name?: string;
   /**
@@ -166,7 +171,7 @@ export function laneOf({ command, args }: CommandCall): Lane {
 
 /**
  * Wraps the steps so that reads are refused once their replies together are too large. All replies stay in memory until
- * the last one is known. A script may write too, so it fails the whole change instead.
+ * the last one is known. A write is still made then, but its reply is dropped. A script fails the whole change instead.
  */
 export function withReplyLimit(steps: readonly CommandStep[]): readonly CommandStep[] {
   if (steps.length === 1) return steps;
@@ -184,14 +189,28 @@ export function withReplyLimit(steps: readonly CommandStep[]): readonly CommandS
       if (index === 0) bytes = 0;
       if (!step.use.writes) checkReplyBytes(bytes);
       const reply = step.work(draft);
-      if (typeof reply !== "function") bytes += sizeOf(reply);
+      if (typeof reply === "function") return reply;
+      const size = sizeOf(reply);
+      if (size > 0 && bytes > REPLY_BYTES_MAX) return REPLY_DROPPED;
+      bytes += size;
       return reply;
     },
   }));
 }
 
 /** Makes the reply of a command from the replies of its steps. */
-export function joinReplies({ steps, join, isAtomic }: Plan, replies: readonly Reply[]): Reply {
+export function joinReplies(plan: Plan, replies: readonly Reply[]): Reply | Promise<Reply> {
+  const reply = beginJoin(plan, replies);
+  return reply instanceof LongWork ? reply.alone().catch(asRefusal) : reply;
+}
+
+/** Joins as `joinReplies` does, for a script, which has a thread of its own and cannot wait. */
+export function joinRepliesAtOnce(plan: Plan, replies: readonly Reply[]): Reply {
+  const reply = beginJoin(plan, replies);
+  return reply instanceof LongWork ? reply.atOnce() : reply;
+}
+
+function beginJoin({ steps, join, isAtomic }: Plan, replies: readonly Reply[]): Reply | LongWork<Reply> {
   const refusals = replies.filter((reply) => reply instanceof Refusal);
   const [first] = refusals;
   if (first === undefined) return join === undefined ? (replies[0] as Reply) : join(replies);

@@ -17,20 +17,25 @@ import { Refusal, type Reply, unsupported } from "./reply.js";
 const WRONG_TYPE = new Refusal("WRONGTYPE Operation against a key holding the wrong kind of value");
 /** What an entry takes in a message or in JSON, beside its name and its text. */
 const ENTRY_BYTES = 8;
+/** About what an entry takes in a `Map`, beside its name and its text. */
+const ENTRY_MEMORY_BYTES = 64;
 const NO_ENTRIES: ReadonlyEntries = new Map<string, string>();
 
 /** A reply, or one that is known when the edits are stored. */
 export type DeferredReply = Reply | (() => Reply);
 
 export class Draft implements Editable {
+  /** The edits. They keep their contents only if a replica is to make them: other keys are stored as a whole value. */
   readonly edits: AnyEdit[] = [];
   /**
-   * One response for each edit. They are first computed here, and later replaced by those of the replica that has
-   * applied the edits.
+   * One response for each edit of a merged key. They are first computed here, and later replaced by those of the replica
+   * that has applied the edits.
    */
   responses: readonly EditResponse[];
-  /** The edits that have changed the value. */
-  readonly changes: Edit[] = [];
+  /** The kinds of the edits that have changed the value. */
+  readonly changes: Edit["kind"][] = [];
+  /** About the memory of the value, if an edit has made it as a whole, which a short command can do. Otherwise 0. */
+  madeBytes = 0;
   /**
    * Whether the edits have created or replaced the value, so that it gets the `ttl` of its bucket if it is stored without
    * an expiry. A value that is only changed or moved keeps its lack of one, and so does a new one after PERSIST.
@@ -67,7 +72,7 @@ export class Draft implements Editable {
   /**
    * Adds an edit. `toReply` makes the reply from the text of the edit's response, which by default is read as a count.
    */
-  edit(edit: Edit, toReply: (text: string | undefined) => Reply = Number): () => Reply {
+  edit(edit: Edit, toReply: (text: string | undefined) => Reply = Number): DeferredReply {
     if (edit.kind === "set") checkLength(edit.text.length, this.valueBytesMax);
     return this.add(edit, this.apply(edit), toReply);
   }
@@ -79,12 +84,18 @@ export class Draft implements Editable {
       return;
     }
     const all = [...entries];
-    if (all.reduce((bytes, [name, text]) => bytes + name.length + text.length + ENTRY_BYTES, 0) > this.valueBytesMax) {
-      throw unsupported(`a collection that is written whole has at most ${this.valueBytesMax} bytes (valueBytesMax)`);
-    }
+    const bytes = all.reduce((sum, [name, text]) => sum + name.length + text.length, 0);
+    this.checkWholeCollection(all.length, bytes);
     this.edit({ kind: "delete" });
     if (all.length > 0) this.edit({ kind: "put", type, entries: all });
     if (expiresAtMs !== undefined) this.edit({ kind: "expire", atMs: expiresAtMs, when: "always" });
+    this.madeBytes = bytes + ENTRY_MEMORY_BYTES * all.length;
+  }
+
+  /** Throws a refusal if so many entries, whose names and texts have `bytes` together, are too large for `overwrite`. */
+  checkWholeCollection(count: number, bytes: number): void {
+    if (bytes + ENTRY_BYTES * count <= this.valueBytesMax) return;
+    throw unsupported(`a collection that is written whole has at most ${this.valueBytesMax} bytes (valueBytesMax)`);
   }
 
   /** Adds an edit whose effect depends on the present value. `toReply` is as in `edit`. */
@@ -122,18 +133,34 @@ export class Draft implements Editable {
     if (own.status === "done" && isReplacing) this.isNew = true;
     else if (edit.kind === "expire" && edit.atMs === undefined) this.isNew = false;
     const isIdle = own.text === "0" && (edit.kind === "delete" || edit.kind === "expire" || edit.kind === "remove");
-    if (own.status === "done" && !isIdle) this.changes.push(edit);
+    if (own.status === "done" && !isIdle) this.changes.push(edit.kind);
+    if (this.value === undefined) this.madeBytes = 0;
+    else if (own.status === "done" && edit.kind === "set") this.madeBytes = edit.text.length;
     return own;
   }
 
-  private add(edit: AnyEdit, own: EditResponse, toReply: (text: string | undefined) => Reply): () => Reply {
+  private add(edit: AnyEdit, own: EditResponse, toReply: (text: string | undefined) => Reply): DeferredReply {
+    if (!this.replicaLooks) {
+      this.edits.push(withoutContents(edit));
+      return replyTo(edit, own, toReply);
+    }
     const index = this.edits.push(edit) - 1;
     this.ownResponses.push(own);
-    return () => {
-      const { status, text } = this.responses[index] as EditResponse;
-      return status === "done" ? toReply(text) : editRefusal(status, edit);
-    };
+    return () => replyTo(edit, this.responses[index] as EditResponse, toReply);
   }
+}
+
+/** Each SETRANGE or COPY of a transaction makes a whole value, and only the last of them must stay in memory. */
+function withoutContents(edit: AnyEdit): AnyEdit {
+  if (edit.kind === "put") return { kind: "put", type: edit.type, entries: [] };
+  if (edit.kind === "remove") return { kind: "remove", type: edit.type, entries: [] };
+  if (edit.kind !== "set") return edit;
+  const { expiresAtMs, keepsExpiry, returnsOld } = edit;
+  return { kind: "set", text: "", expiresAtMs, keepsExpiry, returnsOld };
+}
+
+function replyTo(edit: AnyEdit, { status, text }: EditResponse, toReply: (text: string | undefined) => Reply): Reply {
+  return status === "done" ? toReply(text) : editRefusal(status, edit);
 }
 
 export function checkLength(bytes: number, bytesMax: number): void {

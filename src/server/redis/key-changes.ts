@@ -24,14 +24,14 @@ import { KeyClaims } from "../edge/queues/key-claims.js";
 import { TimeSlices } from "../edge/queues/time-slices.js";
 import type { Claim } from "../edge/read-budget.js";
 import { type CommandSender, senderOf } from "./arrivals.js";
-import type { CommandStep } from "./command.js";
+import { type CommandStep, STEPS_MAX } from "./command.js";
 import { type DeferredReply, Draft } from "./draft.js";
 import { timeOfDraft } from "./draft-time.js";
 import type { Target } from "./keyspace.js";
 import { LastVersions } from "./last-versions.js";
 import { conflictErrors, FailureRefusal, type NodeRequests } from "./node-requests.js";
 import { asRefusal, Refusal, type Reply, sizeOf } from "./reply.js";
-import { keepPart } from "./reply-room.js";
+import { keepPart, makeRoom } from "./reply-room.js";
 import { LATE } from "./resending.js";
 import type { Statistics } from "./statistics.js";
 
@@ -67,6 +67,8 @@ const LARGE_BYTES = 16 * 1024;
  * pause.
  */
 export const REPLIES_BYTES_MAX: number = 1024 * 1024;
+/** A value that is being written is a text, its bytes, a proposal and a record. */
+const WRITE_COPIES = 4;
 /** No further script joins jobs that have taken so long, since all run again if another node changes the key meanwhile. */
 export const SCRIPTS_MS_MAX = 50;
 
@@ -118,7 +120,7 @@ export class KeyChanges {
     if (isAgreed && write === undefined) this.lastVersions.onRead(target.id, view.context);
     const seen = overwrites ? UNREAD : view;
     const { draft, replies } =
-      isLargeCollection(seen) || jobs.some(hasScript)
+      isLargeCollection(seen) || jobs.some(isLong)
         ? await this.workInSlices(target, seen, jobs)
         : this.work(target, seen, jobs);
     if (write !== undefined && draft.needsWrite) await this.save(target, write, draft, view, senderOf(jobs));
@@ -165,6 +167,8 @@ export class KeyChanges {
       const own: DeferredReply[] | undefined = hasChanged(job, view, draft) ? undefined : [];
       for (const step of own === undefined ? [] : job.steps) {
         await keepPart(job.claim, own?.at(-1), this.edge.limits);
+        const madeBytes = Math.min(step.madeBytes ?? 0, draft.valueBytesMax);
+        if (madeBytes > 0) await makeRoom((jobs[0] as Job).claim, WRITE_COPIES * madeBytes, this.edge.limits);
         await step.prepare?.(draft);
         const reply = await this.slices.run(() => runStep(step, draft));
         if (typeof reply !== "function") bytes += sizeOf(reply);
@@ -269,7 +273,7 @@ export class KeyChanges {
       contents: [content],
     } = view;
     // A delete is written even if nothing was found: the read may have missed a value.
-    const isReplaced = draft.edits.some(({ kind }) => kind === "delete") || changes.some(({ kind }) => kind === "set");
+    const isReplaced = draft.edits.some(({ kind }) => kind === "delete") || changes.includes("set");
     if (isReplaced) {
       return this.requests.write(target, level, {
         op: value === undefined ? DELETE : put(contentOf(value)),
@@ -324,6 +328,11 @@ function put({ contentType, value, expiresAtMs }: Content): Put {
 
 export function hasScript({ steps }: Pick<Job, "steps">): boolean {
   return steps.some(({ prepare }) => prepare !== undefined);
+}
+
+/** Whether a job may take long or much memory, however small its key is. */
+function isLong({ steps }: Job): boolean {
+  return steps.length > STEPS_MAX || steps.some((step) => step.prepare !== undefined || step.madeBytes !== undefined);
 }
 
 function isLargeCollection(view: View): boolean {

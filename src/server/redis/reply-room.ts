@@ -1,16 +1,14 @@
 /**
- * How Redis' commands pay for their replies from the budget of reads (server/edge/read-budget.ts).
+ * How Redis' commands pay for their replies, and for the values that they make, from the budget of reads (server/edge/read-budget.ts).
  */
 
 import type { Limits } from "../../core/config/limits.js";
 import { type Account, Claim, NO_ROOM } from "../edge/read-budget.js";
 import type { DeferredReply } from "./draft.js";
-import { itemsIn, JobRefusal, type Reply, sizeOf, UNSUPPORTED } from "./reply.js";
+import { itemsIn, JobRefusal, type Reply, sizeOf, UNSUPPORTED, VALUE_BYTES_MIN } from "./reply.js";
 
 /** About what a text takes on the heap beside its characters. */
 const ITEM_BYTES = 48;
-/** The average size from which the texts of a reply count as large values. */
-const VALUE_BYTES_MIN = 1024;
 /** Few clients repeat a refused command, so a command waits for room for several times the deadline of a request. */
 const WAITING_FACTOR = 5;
 
@@ -61,6 +59,22 @@ export function keepPart(claim: Claim, part: DeferredReply | undefined, limits: 
   claim.hold(claim.bytes + memoryOf([part], 0));
   if (claim.mayGrow) return undefined;
   return new Promise((resolve, reject) => claim.wait(roomWaitMs(limits), resolve, () => reject(REFUSAL)));
+}
+
+/** Waits until the claim has so many bytes, for a value that a command is about to make. */
+export function makeRoom(claim: Claim, bytes: number, limits: Deadlines): Promise<void> | undefined {
+  if (bytes <= claim.bytes) return undefined;
+  return new Promise((resolve, reject) =>
+    claim.fetch<boolean>(
+      {
+        waitMs: roomWaitMs(limits),
+        run: (allowance, _waitedMs, done) => done(allowance.take(bytes, "expected") === undefined),
+        sizeOf: (hasRoom) => (hasRoom ? bytes : undefined),
+        refused: () => false,
+      },
+      (hasRoom) => (hasRoom ? resolve() : reject(REFUSAL)),
+    ),
+  );
 }
 
 /** Runs a script, which changes nothing by itself. If its reply has no room, it runs again when there is some. */

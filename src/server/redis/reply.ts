@@ -51,7 +51,7 @@ class ProtocolReply {
 /** The largest reply. A limit is needed because a command may name one large value many times. */
 export const REPLY_BYTES_MAX: number = 64 * 1024 * 1024;
 const TOO_LONG = `${UNSUPPORTED} the reply has more than ${REPLY_BYTES_MAX} bytes: ask for less at once`;
-const REPLY_DROPPED = new Refusal(`${TOO_LONG}; any changes were made`);
+export const REPLY_DROPPED: Refusal = new Refusal(`${TOO_LONG}; any changes were made`);
 export const NO_ROOM_FOR_REPLY: JobRefusal = new JobRefusal(`${TOO_LONG}; nothing was changed`);
 
 export function checkReplyBytes(bytes: number): void {
@@ -99,13 +99,35 @@ export function encodeReply(reply: Reply, protocol: Protocol): string {
   return `*${reply.length}\r\n${encodeAll(reply, protocol)}`;
 }
 
+/** From so many items on, a reply takes far more memory as objects, or as a text of joined pieces, than it has bytes. */
+export const MANY_ITEMS = 16;
+/** The size from which a text counts as a large value. Replies point to such texts, and do not copy them. */
+export const VALUE_BYTES_MIN = 1024;
+const RUN_ITEMS_MAX = 4096;
+
 function encodeAll(replies: readonly Reply[], protocol: Protocol): string {
+  if (replies.length >= MANY_ITEMS) return encodeMany(replies, protocol);
   let text = "";
   for (const reply of replies) {
     text += encodeReply(reply, protocol);
     checkReplyBytes(text.length);
   }
   return text;
+}
+
+/** `+` keeps its pieces, at over a hundred bytes for each item. So each run of small items is copied into one text. */
+function encodeMany(replies: readonly Reply[], protocol: Protocol): string {
+  const run: string[] = [];
+  let text = "";
+  let bytes = 0;
+  for (const reply of replies) {
+    const item = encodeReply(reply, protocol);
+    bytes += item.length;
+    checkReplyBytes(bytes);
+    if (item.length < VALUE_BYTES_MIN && run.length < RUN_ITEMS_MAX) run.push(item);
+    else text += run.splice(0).join("") + item;
+  }
+  return text + run.join("");
 }
 
 export function status(text: string): Reply {

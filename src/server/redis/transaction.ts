@@ -11,7 +11,7 @@ import { type CommandCall, type CommandStep, DECIDES, type Plan } from "./comman
 import { memoryOfPlan } from "./input-budget.js";
 import type { Target } from "./keyspace.js";
 import { ATOMIC_KEYS_MAX } from "./node-requests.js";
-import { asRefusal, Refusal, unsupported } from "./reply.js";
+import { alreadyEncoded, asRefusal, encodeReply, itemsIn, MANY_ITEMS, Refusal, unsupported } from "./reply.js";
 import type { Session } from "./session.js";
 
 const CROSS_SLOT = "CROSSSLOT Keys in request don't hash to the same slot:";
@@ -100,7 +100,7 @@ export class Transaction {
     const plan = planOf(call);
     try {
       if (plan !== undefined && !(plan instanceof Refusal)) {
-        for (const step of plan.steps) this.addStep(step, plan.name ?? name);
+        for (const step of stepsOf(plan, this.session)) this.addStep(step, plan.name ?? name);
       }
       // Otherwise a later command on another key may still make it a pipeline.
       if (!keyspace.isMultiOrdered) this.checkAsOneChange();
@@ -143,6 +143,22 @@ export class Transaction {
     if (lateWrite === undefined) return;
     this.session.target(lateWrite.db, lateWrite.key, DECIDES, "MULTI with a read before a write");
   }
+}
+
+/**
+ * The steps of a queued command. A reply of many small items is encoded as soon as it is known. As objects it would take
+ * many times the bytes by which the replies of a transaction are limited, and all would be encoded without a pause.
+ */
+function stepsOf({ steps, join }: Plan, { protocol }: Session): readonly CommandStep[] {
+  if (join !== undefined) return steps;
+  return steps.map((step) => ({
+    ...step,
+    work(draft) {
+      const reply = step.work(draft);
+      if (typeof reply === "function" || itemsIn(reply) < MANY_ITEMS) return reply;
+      return alreadyEncoded(encodeReply(reply, protocol));
+    },
+  }));
 }
 
 function planOf({ command, args, name }: CommandCall): Queued["plan"] {

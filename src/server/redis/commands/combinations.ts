@@ -17,8 +17,10 @@ import {
   type StepWork,
 } from "../command.js";
 import type { Draft } from "../draft.js";
+import { LongWork } from "../long-work.js";
 import { ATOMIC_KEYS_MAX } from "../node-requests.js";
-import { Refusal, type Reply, setOf } from "../reply.js";
+import { type Members, packMembers, unpackMembers } from "../packed-members.js";
+import { asRefusal, checkReplyBytes, Refusal, type Reply, setOf, sizeOf } from "../reply.js";
 import { withScores } from "./sorted-sets.js";
 
 type Operation = "union" | "inter" | "diff";
@@ -28,35 +30,86 @@ type Aggregate = (a: number, b: number) => number;
 /** The functions of the option AGGREGATE. Infinities that cancel out give 0, as in Redis. */
 const AGGREGATES: Readonly<Record<string, Aggregate>> = { SUM: (a, b) => a + b || 0, MIN: Math.min, MAX: Math.max };
 
-/** Reads the members and their scores. The members of a plain set count with the score 1. */
-const scoresOf =
-  (takesSorted: boolean) =>
-  (draft: Draft): Reply => [...draft.entries(takesSorted && draft.value?.type !== "set" ? "zset" : "set")];
+/** A command whose keys have fewer bytes together combines them without a pause. */
+const LONG_BYTES = 64 * 1024;
+/** The fewest bytes around a member and its score in a reply. */
+const MEMBER_FRAME_BYTES = 12;
 
-function combined(
-  operation: Operation,
-  read: readonly Reply[],
-  weights: readonly number[],
-  aggregate: Aggregate,
-): Scores {
-  const all = (read as readonly [string, string][][]).map(
-    (entries, index): Scores =>
-      new Map(entries.map(([name, text]) => [name, Number(text || 1) * (weights[index] ?? 1) || 0])),
-  );
-  return all.reduce((left, right) => {
-    if (operation === "inter") for (const name of left.keys()) if (!right.has(name)) left.delete(name);
-    for (const [name, score] of right) {
-      const known = left.get(name);
-      if (operation === "diff") left.delete(name);
-      else if (known !== undefined || operation === "union")
-        left.set(name, known === undefined ? score : aggregate(known, score));
-    }
-    return left;
-  });
+interface Combination {
+  readonly operation: Operation;
+  readonly weights: readonly number[];
+  readonly aggregate: Aggregate;
+}
+
+const ofPlainSets = (operation: Operation): Combination => ({ operation, weights: [], aggregate: Math.min });
+
+/** The members and their scores. The members of a plain set have none, and count with the score 1. */
+function membersOf(draft: Draft, takesSorted: boolean): Members {
+  return draft.entries(takesSorted && draft.value?.type !== "set" ? "zset" : "set");
+}
+
+const readMembers =
+  (takesSorted: boolean): StepWork =>
+  (draft) => [packMembers(membersOf(draft, takesSorted))];
+
+/**
+ * Takes in one key after the other, so that only the result is kept as a `Map`. A union grows with each key, so
+ * `checkUnion` may refuse it before each, by the number of its members and the bytes of their names.
+ */
+function* combine(
+  { operation, weights, aggregate }: Combination,
+  sources: readonly Members[],
+  checkUnion: (count: number, bytes: number) => void,
+): Generator<void, Scores> {
+  const result: Scores = new Map();
+  let bytes = 0;
+  for (const [index, members] of sources.entries()) {
+    const scoreOf = (text: string) => Number(text || 1) * (weights[index] ?? 1) || 0;
+    if (index === 0 || operation === "union") {
+      checkUnion(result.size, bytes);
+      for (const [name, text] of members) {
+        const known = result.get(name);
+        if (known === undefined) bytes += name.length;
+        result.set(name, known === undefined ? scoreOf(text) : aggregate(known, scoreOf(text)));
+      }
+    } else if (result.size === 0) break;
+    else if (operation === "diff") for (const [name] of members) result.delete(name);
+    else intersect(result, members, (known, text) => aggregate(known, scoreOf(text)));
+    yield;
+  }
+  return result;
+}
+
+function intersect(result: Scores, members: Members, scoreOf: (known: number, text: string) => number): void {
+  const common = new Set<string>();
+  for (const [name, text] of members) {
+    const known = result.get(name);
+    if (known === undefined) continue;
+    result.set(name, scoreOf(known, text));
+    common.add(name);
+  }
+  for (const name of result.keys()) if (!common.has(name)) result.delete(name);
+}
+
+/** Makes the `join` of a command whose steps are `readMembers`. */
+function joinOf(combination: Combination, toReply: (scores: Scores) => Reply): NonNullable<Plan["join"]> {
+  const checkUnion = (count: number, bytes: number) => checkReplyBytes(bytes + MEMBER_FRAME_BYTES * count);
+  function* parts(packed: readonly string[]): Generator<void, Reply> {
+    return toReply(yield* combine(combination, packed.map(unpackMembers), checkUnion));
+  }
+  return (read) => {
+    const packed = read.flat() as string[];
+    const work = new LongWork(parts(packed));
+    return sizeOf(packed) < LONG_BYTES ? work.atOnce() : work;
+  };
 }
 
 const ofSets = (operation: Operation) =>
-  onEachKey(READS, scoresOf(false), (read) => setOf([...combined(operation, read, [], Math.min).keys()]));
+  onEachKey(
+    READS,
+    readMembers(false),
+    joinOf(ofPlainSets(operation), (scores) => setOf([...scores.keys()])),
+  );
 
 function numberOf(text: string, least: number, refusal: string): number {
   if (!/^-?[0-9]+$/.test(text) || integer(text) < least) throw new Refusal(`ERR ${refusal}`);
@@ -107,23 +160,17 @@ const counted = (operation: Operation, takesSorted: boolean, known: readonly str
   arity: -3,
   plan(args, name) {
     const { keys, weights, aggregate, hasScores, limit } = countedKeys(args, name, takesSorted, known);
-    const join = (read: readonly Reply[]) => {
-      const scores = combined(operation, read, weights, aggregate);
+    const join = joinOf({ operation, weights, aggregate }, (scores) => {
       if (known.includes("LIMIT")) return Math.min(scores.size, limit || scores.size);
       const entries = [...scores].sort(byScore);
       return hasScores ? withScores(entries) : entries.map(([member]) => member);
-    };
-    return { steps: keys.map((key) => ({ key, use: READS, work: scoresOf(takesSorted) })), join };
+    });
+    return { steps: keys.map((key) => ({ key, use: READS, work: readMembers(takesSorted) })), join };
   },
 });
 
 /** Plans a command that stores the combination of `keys` in `destination`, and replies with its size. */
-function planStore(
-  type: "set" | "zset",
-  destination: string,
-  keys: readonly string[],
-  combine: (read: readonly Reply[]) => Scores,
-): Plan {
+function planStore(type: "set" | "zset", destination: string, keys: readonly string[], combination: Combination): Plan {
   if (keys.length > ATOMIC_KEYS_MAX) throw TOO_LARGE;
   const sources: Draft[] = [];
   const opens = keys.map((key, index): CommandStep => {
@@ -133,29 +180,40 @@ function planStore(
     };
     return { key, use: { ...READS, needs: "agreement" }, work };
   });
+  function* parts(draft: Draft): Generator<void, Scores> {
+    const members = sources.map((source) => membersOf(source, type === "zset"));
+    return yield* combine(combination, members, (count, bytes) => draft.checkWholeCollection(count, bytes));
+  }
+  let prepared: Scores | Refusal | undefined;
+  const prepare = async (draft: Draft) => {
+    prepared = await new LongWork(parts(draft)).inSlices().catch(asRefusal);
+  };
   const store: StepWork = (draft) => {
+    // A script prepares no step.
+    const scores = prepared ?? new LongWork(parts(draft)).atOnce();
+    prepared = undefined;
+    if (scores instanceof Refusal) throw scores;
     const entries = new Map<string, string>();
-    for (const [member, score] of combine(sources.map(scoresOf(type === "zset")))) {
+    for (const [member, score] of scores) {
       entries.set(member, type === "set" ? "" : scoreText(score));
     }
     draft.overwrite({ type, entries, expiresAtMs: undefined });
     return entries.size;
   };
-  const steps = [...opens, { key: destination, use: DECIDES, work: store }];
+  const steps = [...opens, { key: destination, use: DECIDES, prepare, work: store }];
   return { steps, isAtomic: true, join: (replies) => replies.at(-1) as Reply };
 }
 
 const storeOfSets = (operation: Operation): KeyCommand => ({
   arity: -3,
-  plan: ([destination, ...keys]) =>
-    planStore("set", destination, keys, (read) => combined(operation, read, [], Math.min)),
+  plan: ([destination, ...keys]) => planStore("set", destination, keys, ofPlainSets(operation)),
 });
 
 const storeOfSorted = (operation: Operation, known: readonly string[]): KeyCommand => ({
   arity: -4,
   plan([destination, ...args], name) {
     const { keys, weights, aggregate } = countedKeys(args, name, true, known);
-    return planStore("zset", destination, keys, (read) => combined(operation, read, weights, aggregate));
+    return planStore("zset", destination, keys, { operation, weights, aggregate });
   },
 });
 

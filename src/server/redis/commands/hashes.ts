@@ -3,6 +3,7 @@
  */
 import { int64, pairs, wrongCount } from "../arguments.js";
 import { type Args, type Commands, DECIDES, EDITS, INCREMENTS, onKey, reading, type StepWork } from "../command.js";
+import type { Draft } from "../draft.js";
 import { NOT_A_FLOAT, parseLongDouble, sumText } from "../long-double.js";
 import { mapOf, OK, pairsOf, Refusal, type Reply } from "../reply.js";
 import { cardinalityOf, randomOf, removeFrom, scanOf } from "./collections.js";
@@ -27,9 +28,23 @@ function addFloat([field, byText]: Args): StepWork {
   };
 }
 
+/** A longer text is kept for the rest of its HMGET. */
+const COPIED_BYTES_MAX = 128;
+
+/** Each look at a stored field copies its text, and a short command can name a large field thousands of times. */
+function textsOf(draft: Draft, fields: Args): Reply {
+  const entries = draft.entries(type);
+  let long: Map<string, string> | undefined;
+  return fields.map((field) => {
+    const text = long?.get(field) ?? entries.get(field);
+    if (text !== undefined && text.length > COPIED_BYTES_MAX) long = (long ?? new Map()).set(field, text);
+    return text ?? null;
+  });
+}
+
 export const HASH_COMMANDS: Commands = {
   HGET: reading(3, (draft, [field]) => draft.entries(type).get(field) ?? null),
-  HMGET: reading(-3, (draft, fields) => fields.map((field) => draft.entries(type).get(field) ?? null)),
+  HMGET: reading(-3, textsOf),
   HGETALL: reading(2, (draft) => mapOf(draft.entries(type))),
   HKEYS: reading(2, (draft) => [...draft.entries(type).keys()]),
   HVALS: reading(2, (draft) => [...draft.entries(type).values()]),

@@ -2,6 +2,7 @@
  * Commands on strings, and on the integers in them.
  */
 import type { Edit } from "../../../core/crdt/redis/redis-value.js";
+import { SMALL_BYTES_MAX } from "../../edge/read-budget.js";
 import { expiry, int64, integer, oneOf, options, pairs, TIME_UNITS, type TimeUnit, wrongCount } from "../arguments.js";
 import {
   type Args,
@@ -116,15 +117,16 @@ function rewrite(draft: Draft, text: string): DeferredReply {
   return text.length;
 }
 
-function setRange([offsetText, part]: Args): StepWork {
+function planSetRange([key, offsetText, part]: Args): Plan {
   const offset = integer(offsetText);
   if (offset < 0) throw new Refusal("ERR offset is out of range");
-  return (draft) => {
+  const work: StepWork = (draft) => {
     const text = draft.string() ?? "";
     if (part === "") return text.length;
     checkLength(offset + part.length, draft.valueBytesMax);
     return rewrite(draft, text.slice(0, offset).padEnd(offset, "\0") + part + text.slice(offset + part.length));
   };
+  return { steps: [{ key, use: DECIDES, work, madeBytes: offset > SMALL_BYTES_MAX ? offset : undefined }] };
 }
 
 const getRange = onKey(4, READS, (args) => {
@@ -209,5 +211,5 @@ export const STRING_COMMANDS: Commands = {
       (draft) =>
         rewrite(draft, (draft.string() ?? "") + more),
   ),
-  SETRANGE: onKey(4, DECIDES, setRange),
+  SETRANGE: { arity: 4, plan: planSetRange },
 };

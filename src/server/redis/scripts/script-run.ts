@@ -8,7 +8,7 @@ import {
   type Args,
   type Command,
   type CommandStep,
-  joinReplies,
+  joinRepliesAtOnce,
   type VaryingCommand,
   withReplyLimit,
 } from "../command.js";
@@ -116,7 +116,7 @@ export class ScriptRun implements ScriptHost {
     if (!("plan" in command)) return this.withoutKeys(name, args);
     const plan = command.plan(args, name);
     if (plan.steps.some(({ use }) => use.writes)) this.checkWrite(words);
-    return joinReplies(
+    return joinRepliesAtOnce(
       plan,
       withReplyLimit(plan.steps).map((step) => this.runStep(step)),
     );
