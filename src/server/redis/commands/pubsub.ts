@@ -5,9 +5,9 @@ import { entryNameOf } from "../../../core/crdt/encoding.js";
 import { bytesOfText } from "../../../core/crdt/redis/redis-value.js";
 import { type PublishedMessage, scopeOf } from "../../../core/pubsub/pubsub.js";
 import type { Args, Commands, SessionCommand } from "../command.js";
+import { payloadOf } from "../message-payload.js";
 import { alreadyEncoded, push, quoted, Refusal, type Reply, several, unsupported } from "../reply.js";
 import type { Session, TopicKind } from "../session.js";
-import { payloadOf } from "../shared-message.js";
 
 /**
  * The channels and patterns to which Sentinel's clients subscribe while they connect. Any token may do so, since `listen`

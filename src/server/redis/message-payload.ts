@@ -7,8 +7,6 @@ import { bytesToMapKey } from "../../util/bytes.js";
 import { COPIED_BYTES_MAX, SharedMessage } from "../edge/shared-message.js";
 import { encodeReply } from "./reply.js";
 
-export type { SharedMessage };
-
 const encoded = new WeakMap<PublishedMessage, string | SharedMessage>();
 
 /** The last item of a message's push, which is the same for all subscriptions and both protocols. */
