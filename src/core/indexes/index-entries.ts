@@ -1,5 +1,6 @@
 /**
- * The entries of secondary indexes. They lie beside the records of a replica, and change in the same commit.
+ * The entries of secondary indexes. They lie beside the records of a replica, and change in the same commit. Only those
+ * of long arrays follow later (backlog.ts).
  *
  *     storage key | 7 | the index's number | term | the record's storage key |
  *     value       | digest | expiry, if there is one |
@@ -12,7 +13,7 @@
 import { MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import { DIGEST_BYTES } from "../../util/hash.js";
 import { type Features, type Index, NO_FEATURES } from "../config/bucket-features.js";
-import { type IndexField, parseFields } from "../config/index-definition.js";
+import { type IndexField, isOnArray, parseFields } from "../config/index-definition.js";
 import { type Agreed, agreed } from "../crdt/agreement/agreed.js";
 import { isInherited } from "../crdt/agreement/converted.js";
 import { waitingContentOf } from "../crdt/agreement/slot.js";
@@ -25,9 +26,20 @@ import { unlessDamaged } from "../replica/damage.js";
 import { type Deriver, type RecordChange, stateInRecord } from "../replica/derived.js";
 import { bucketIn, encodeRecord, isSoundRecord, isStorageKey, SPACE, stateOfRecord } from "../replica/storage-keys.js";
 import { publicNameOf } from "../ring/generations.js";
-import { type EntryChanges, entryChangesOf, type Term, termsOf, type Value } from "./entry-changes.js";
+import type { Backlog, BacklogItem, DeferredWrite } from "./backlog.js";
+import {
+  type ArrayChanges,
+  arrayChangesOf,
+  type CountChanges,
+  countChangesOf,
+  type EntryChanges,
+  entryChangesOf,
+  type ValueChange,
+} from "./entry-changes.js";
+import { allowedCost, costOfEntry, entriesThatFit, mayCompare, TERM_COST } from "./entry-costs.js";
+import type { Term, Value } from "./term-set.js";
 import { jsonFor, termLength } from "./terms.js";
-import type { NoTuple } from "./tuples.js";
+import { elementsOf, type NoTuple } from "./tuples.js";
 import type { CountChange } from "./value-counts.js";
 
 /** The storage keys of all indexes; `to` is the first key behind them. */
@@ -41,6 +53,7 @@ const EXPIRY_BYTES = 8;
 export interface KeptIndex extends Index {
   readonly bucket: string;
   readonly parsedFields: readonly IndexField[];
+  readonly isOnArray: boolean;
 }
 
 interface IndexEntriesDeps {
@@ -49,6 +62,11 @@ interface IndexEntriesDeps {
   readonly latticeOf: (bucket: string) => AnyLattice;
   /** The index may have an entry that no value has. Returns the writes that remember this over a restart. */
   readonly onDoubt: (index: KeptIndex) => readonly Write[];
+  /** The same for entries that a write has left on purpose. */
+  readonly onLeftToWalk: (index: KeptIndex) => readonly Write[];
+  readonly backlog: () => Pick<Backlog, "itemOf" | "defer" | "onCommitted">;
+  /** The arrays of a write have this cost, and the larger of its states so many bytes. */
+  readonly onArrayCost: (bucket: string, cost: number, stateBytes: number) => void;
   /** A write changes how many values have an entry. Returns the write that stores the new counts. */
   readonly onCounted: (index: KeptIndex, change: CountChange) => Write | undefined;
 }
@@ -57,7 +75,15 @@ interface IndexEntriesDeps {
 interface PendingCommit {
   readonly batch: readonly Write[];
   readonly changes: (CountChange & { readonly index: KeptIndex })[];
+  /** The entries that it changes, and the cost of its arrays. */
+  entries: number;
+  cost: number;
+  /** Its records in the backlog. */
+  readonly deferred: BacklogItem[];
 }
+
+/** How many elements the indexes on arrays find in each kind of the values of a `ValueChange`. */
+type TermCounts = Readonly<Record<"before" | "after" | "beside", number>>;
 
 const NONE: readonly never[] = [];
 /** The types whose values have entries. An index may meet another, because cluster.yaml can change an empty bucket's type. */
@@ -68,6 +94,9 @@ export class IndexEntries implements Deriver {
   private byBucket = new Map<string, readonly KeptIndex[]>();
   /** The oldest comes first. */
   private readonly pending: PendingCommit[] = [];
+  /** The sums over all pending commits. */
+  private pendingEntries = 0;
+  private pendingCost = 0;
 
   constructor(private readonly deps: IndexEntriesDeps) {}
 
@@ -84,11 +113,16 @@ export class IndexEntries implements Deriver {
         ...index,
         bucket: name,
         parsedFields: parseFields(index.fields),
+        isOnArray: isOnArray(index),
       });
       this.byBucket = new Map([...features].map(([name, { indexes }]) => [name, indexes.map(kept(name))]));
       this.features = features;
     }
     return this.byBucket.get(bucket) ?? NONE;
+  }
+
+  onArraysOf(bucket: string): KeptIndex[] {
+    return this.indexesOf(bucket).filter((index) => index.isOnArray);
   }
 
   concerns(bucket: string): boolean {
@@ -101,7 +135,8 @@ export class IndexEntries implements Deriver {
 
   derive(change: RecordChange, batch: Write[]): void {
     const { storageKey, bucket, isAccepted } = change;
-    if (this.pending.at(-1)?.batch !== batch) this.pending.push({ batch, changes: [] });
+    if (this.pending.at(-1)?.batch !== batch)
+      this.pending.push({ batch, changes: [], entries: 0, cost: 0, deferred: [] });
     if (!isStorageKey(storageKey)) return;
     const lattice = this.deps.latticeOf(bucket);
     const indexes = this.indexesOf(bucket);
@@ -110,11 +145,106 @@ export class IndexEntries implements Deriver {
     const beside = lattice.tag === agreed.tag ? this.valuesBeside(change) : NONE;
     const isDamaged = change.isBeforeDamaged || beside === undefined;
     const values = { before, after, beside: beside ?? NONE, isDamaged, isAccepted };
-    for (const index of indexes) this.addWrites(index, storageKey, entryChangesOf(index.parsedFields, values), batch);
+    let hasArrays = false;
+    for (const index of indexes) {
+      if (index.isOnArray) hasArrays = true;
+      else this.addWrites(index, storageKey, entryChangesOf(index.parsedFields, values), batch);
+    }
+    if (hasArrays) this.deriveArrays(change, values, batch);
   }
 
-  private addWrites(index: KeptIndex, storageKey: Uint8Array, changes: EntryChanges, batch: Write[]): void {
-    const { added, removed, needsRoom, unindexed, counts } = changes;
+  /** Adds the entries of all indexes on arrays to the batch, or else an item of the backlog. */
+  private deriveArrays(change: RecordChange, values: ValueChange, batch: Write[]): void {
+    const { storageKey, bucket } = change;
+    const backlog = this.deps.backlog();
+    const indexes = this.onArraysOf(bucket);
+    const terms = {
+      before: elementsIn(indexes, values.before),
+      after: elementsIn(indexes, values.after),
+      beside: elementsIn(indexes, values.beside),
+    };
+    const isDeferred = backlog.itemOf(storageKey) !== undefined;
+    const all = isDeferred ? undefined : this.changesAtOnce(indexes, values, terms, storageKey.length);
+
+    const stateBytes = Math.max(1, change.before()?.length ?? 0, change.after?.length ?? 0);
+    if (all !== undefined) {
+      let cost = (terms.before + terms.after + terms.beside) * TERM_COST;
+      for (const [at, changes] of all.entries()) {
+        cost += changes.cost;
+        this.addWrites(indexes[at] as KeptIndex, storageKey, changes, batch);
+      }
+      this.addPending(0, cost);
+      return this.deps.onArrayCost(bucket, cost, stateBytes);
+    }
+
+    for (const index of indexes) this.addCounts(index, storageKey, countChangesOf(index.parsedFields, values), batch);
+    const write = this.deferredWriteOf(change, values, terms, indexes.length);
+    const item = backlog.defer(write, batch);
+    if (item !== undefined) this.pending.at(-1)?.deferred.push(item);
+    this.deps.onArrayCost(bucket, (terms.before + terms.after) * costOfEntry(storageKey.length), stateBytes);
+  }
+
+  /** The changes of each of these indexes, or undefined if they are too many for the record's own commit. */
+  private changesAtOnce(
+    indexes: readonly KeptIndex[],
+    values: ValueChange,
+    { before, after, beside }: TermCounts,
+    keyBytes: number,
+  ): ArrayChanges[] | undefined {
+    const entryCost = costOfEntry(keyBytes);
+    let costMax = allowedCost(this.pendingCost, this.entriesLeft * entryCost);
+    const changesMin = Math.abs(Math.max(after, beside) - Math.max(before, beside));
+    if (changesMin * entryCost > costMax || !mayCompare(before + after + beside, this.pendingCost)) return undefined;
+
+    const all: ArrayChanges[] = [];
+    for (const { parsedFields } of indexes) {
+      const changes = arrayChangesOf(parsedFields, values, keyBytes, costMax);
+      if (changes === undefined) {
+        this.addPending(0, (before + after + beside) * TERM_COST);
+        return undefined;
+      }
+      costMax -= changes.cost;
+      all.push(changes);
+    }
+    return all;
+  }
+
+  private deferredWriteOf(
+    change: RecordChange,
+    values: ValueChange,
+    terms: TermCounts,
+    indexes: number,
+  ): DeferredWrite {
+    const { storageKey, isAccepted } = change;
+    const former: Uint8Array[] = [];
+    if (terms.before > 0) former.push(change.before() as Uint8Array);
+    // The other state of an agreed cell may be replaced before the job has come to this record.
+    if (terms.beside > 0) former.push(this.stateIn(isAccepted ? storageKey : agreementKeyOf(storageKey)) as Uint8Array);
+    const valueBytes = [...values.after, ...values.beside].reduce((sum, { bytes }) => sum + bytes, 0);
+    return {
+      storageKey,
+      former: values.isDamaged ? undefined : former,
+      formerEntries: terms.before,
+      entries: Math.max(terms.after, terms.beside),
+      bytes: valueBytes * indexes,
+    };
+  }
+
+  /** How many more entries the disk lets the pending commits change. */
+  private get entriesLeft(): number {
+    return entriesThatFit(this.deps.world.storage.spareBytes?.()) - this.pendingEntries;
+  }
+
+  private addPending(entries: number, cost: number): void {
+    const commit = this.pending.at(-1) as PendingCommit;
+    commit.entries += entries;
+    commit.cost += cost;
+    this.pendingEntries += entries;
+    this.pendingCost += cost;
+  }
+
+  private addCounts(index: KeptIndex, storageKey: Uint8Array, changes: CountChanges, batch: Write[]): void {
+    const { unindexed, counts } = changes;
     for (const reason of unindexed) this.onNoTerm(index, reason);
     if (counts !== undefined) {
       const counted = { index, storageKey, before: counts.before, after: counts.after };
@@ -122,21 +252,37 @@ export class IndexEntries implements Deriver {
       const record = this.deps.onCounted(index, counted);
       if (record !== undefined) batch.push(record);
     }
+  }
 
+  private addWrites(index: KeptIndex, storageKey: Uint8Array, changes: EntryChanges, batch: Write[]): void {
+    const { added, removed, needsRoom } = changes;
+    this.addCounts(index, storageKey, changes, batch);
     for (const term of added) {
-      const entry = entryOf(index, term, storageKey);
+      const entry = writeOfEntry(index, term, storageKey);
       // The record has been given its room already. The claim makes later records find that much less.
       if (needsRoom) this.deps.world.storage.claimRoom(entry.key.length + entry.value.length);
-      batch.push({ key: entry.key, value: entry.value, replacesBytesMax: DIGEST_BYTES + EXPIRY_BYTES });
+      batch.push(entry);
     }
+    this.addPending(added.length, 0);
 
     if (removed === "unknown") batch.push(...this.deps.onDoubt(index));
-    else for (const { bytes } of removed) batch.push({ key: keyAt(index.number, bytes, storageKey), value: undefined });
+    else if (removed.length > 0) this.addRemovals(index, storageKey, removed, batch);
+  }
+
+  /** The walk removes neighbouring entries together, so it needs far less disk space than removals all over an index. */
+  private addRemovals(index: KeptIndex, storageKey: Uint8Array, removed: readonly Term[], batch: Write[]): void {
+    if (removed.length > this.entriesLeft) return void batch.push(...this.deps.onLeftToWalk(index));
+    for (const { bytes } of removed) batch.push({ key: keyAt(index.number, bytes, storageKey), value: undefined });
+    this.addPending(removed.length, 0);
   }
 
   onCommitted(error: StorageError | undefined): void {
     const commit = this.pending.shift();
-    if (error === undefined || commit === undefined) return;
+    if (commit === undefined) return;
+    this.pendingEntries -= commit.entries;
+    this.pendingCost -= commit.cost;
+    for (const item of commit.deferred) this.deps.backlog().onCommitted(item, error === undefined);
+    if (error === undefined) return;
     // Entries are only on the disk, so a failed commit leaves only the counts to take back.
     for (const { index, storageKey, before, after } of commit.changes)
       this.deps.onCounted(index, { storageKey, before: after, after: before });
@@ -158,17 +304,40 @@ export class IndexEntries implements Deriver {
     };
   }
 
+  /** The states of a record: that which is stored, and that which is only accepted. Throws StorageDamage. */
+  statesOf(storageKey: Uint8Array, view: "latest" | "durable"): Uint8Array[] {
+    const keys = this.isAgreed(bucketIn(storageKey)) ? [storageKey, agreementKeyOf(storageKey)] : [storageKey];
+    return keys.map((key) => this.stateIn(key, view)).filter((state) => state !== undefined);
+  }
+
+  valuesInStates(index: KeptIndex, states: readonly Uint8Array[]): Value[] {
+    return states.flatMap((state) => valuesIn(this.deps.latticeOf(index.bucket), [index], state));
+  }
+
+  /** The least that the entries of the arrays in a record's state cost. */
+  costOfArrays(storageKey: Uint8Array, state: Uint8Array): number {
+    const bucket = bucketIn(storageKey);
+    const indexes = this.onArraysOf(bucket);
+    if (indexes.length === 0) return 0;
+    return elementsIn(indexes, valuesIn(this.deps.latticeOf(bucket), indexes, state)) * costOfEntry(storageKey.length);
+  }
+
   /** The values in the other record of an agreed cell, or undefined if it cannot be read. */
   private valuesBeside({ storageKey, isAccepted }: RecordChange): readonly Value[] | undefined {
     return unlessDamaged(() => this.latestValues(isAccepted ? storageKey : agreementKeyOf(storageKey)), undefined);
   }
 
-  /** Throws StorageDamage. An acceptor's record with a wrong checksum counts as empty, since nothing ever repairs it. */
+  /** Throws StorageDamage. */
   private latestValues(key: Uint8Array): readonly Value[] {
-    const record = this.deps.world.storage.latest(key);
-    if (record === undefined || (key[0] === SPACE.agreements && !isSoundRecord(key, record))) return NONE;
     const bucket = bucketIn(key);
-    return valuesIn(this.deps.latticeOf(bucket), this.indexesOf(bucket), stateInRecord(key, record));
+    return valuesIn(this.deps.latticeOf(bucket), this.indexesOf(bucket), this.stateIn(key));
+  }
+
+  /** Throws StorageDamage. An acceptor's record with a wrong checksum counts as empty, since nothing ever repairs it. */
+  private stateIn(key: Uint8Array, view: "latest" | "durable" = "latest"): Uint8Array | undefined {
+    const record = this.deps.world.storage[view](key);
+    if (record === undefined || (key[0] === SPACE.agreements && !isSoundRecord(key, record))) return undefined;
+    return stateInRecord(key, record);
   }
 
   private onNoTerm({ bucket, name }: KeptIndex, reason: NoTuple): void {
@@ -201,16 +370,20 @@ function valuesIn(lattice: AnyLattice, indexes: readonly KeptIndex[], state: Uin
   }
 }
 
-/** The entries that a record with these values must have. */
-export function entriesOf(index: KeptIndex, storageKey: Uint8Array, values: readonly Value[]): StoreEntry[] {
-  return [...termsOf(index.parsedFields, values).values()].map((term) => entryOf(index, term, storageKey));
+/** How many elements these values have in the arrays of these indexes. None has more terms than that. */
+export function elementsIn(indexes: readonly KeptIndex[], values: readonly Value[]): number {
+  let elements = 0;
+  for (const { parsedFields } of indexes)
+    for (const { json } of values) elements += elementsOf(parsedFields, json).length;
+  return elements;
 }
 
-function entryOf({ number }: KeptIndex, { bytes, expiresAtMs }: Term, storageKey: Uint8Array): StoreEntry {
+export function writeOfEntry({ number }: KeptIndex, term: Term, storageKey: Uint8Array): Write & StoreEntry {
+  const { bytes, expiresAtMs } = term;
   const key = keyAt(number, bytes, storageKey);
   // A record is never empty, so an entry that does not expire has one byte.
   const expiry = Number.isFinite(expiresAtMs) ? new Writer(EXPIRY_BYTES).u53(expiresAtMs).finish() : NEVER;
-  return { key, value: encodeRecord(key, expiry) };
+  return { key, value: encodeRecord(key, expiry), replacesBytesMax: DIGEST_BYTES + EXPIRY_BYTES };
 }
 
 const NEVER = Uint8Array.of(0);

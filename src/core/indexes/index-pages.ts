@@ -7,11 +7,13 @@
 import { bytesToMapKey, compareBytes, setBit } from "../../util/bytes.js";
 import { agreed } from "../crdt/agreement/agreed.js";
 import { type Read, StorageDamage } from "../ports.js";
+import { unlessDamaged } from "../replica/damage.js";
 import type { Replica, ReplicaDeps } from "../replica/replica.js";
 import { positionAfter } from "../replica/storage-keys.js";
 import type { Ring } from "../ring/ring.js";
 import type { Hit, IndexPage } from "../rpc/index-messages.js";
 import type { MessageOf } from "../rpc/messages.js";
+import type { Backlog } from "./backlog.js";
 import {
   expiryOfEntry,
   type IndexEntries,
@@ -23,14 +25,19 @@ import {
 import { mayMatchSeveral } from "./terms.js";
 
 type Find = MessageOf<"find">;
+type Page = Omit<IndexPage, "status" | "ready">;
 
 /** A range may match thousands of elements of one array, and a larger state is not sent again with each. */
 const REPEATED_BYTES_MAX = 8 * 1024;
 /** Such states may take this share of a page's bytes. */
 const LARGE_STATES_SHARE = 0.9;
 
+/** That sorts the largest backlog. A query does the rest at once, if writers outdate terms as fast as it sorts them. */
+const SORTING_TURNS_MAX = 512;
+
 interface IndexPagesDeps extends Pick<ReplicaDeps, "world" | "limits" | "readiness" | "latticeOf"> {
   readonly indexEntries: Pick<IndexEntries, "indexesOf">;
+  readonly backlog: Pick<Backlog, "firstPlaces" | "sortSome">;
   readonly replica: Pick<Replica, "readWithoutWaiting">;
   readonly ring: Ring;
   readonly isBuilt: (index: KeptIndex) => boolean;
@@ -42,18 +49,28 @@ interface IndexPagesDeps extends Pick<ReplicaDeps, "world" | "limits" | "readine
 export class IndexPages {
   constructor(private readonly deps: IndexPagesDeps) {}
 
-  find(request: Find): MessageOf<"find-reply"> {
-    const { indexEntries, latticeOf, isBuilt, hasAllAccepted, onDamaged } = this.deps;
+  /** A query of a long backlog first sorts its terms, in turns of their own. */
+  find(request: Find, reply: (page: MessageOf<"find-reply">) => void, turns = 0): void {
+    const { world, indexEntries, backlog } = this.deps;
     const index = indexEntries.indexesOf(request.bucket).find(({ number }) => number === request.index);
+    const mustSort = index?.isOnArray === true && turns < SORTING_TURNS_MAX;
+    if (mustSort && !unlessDamaged(() => backlog.sortSome(index), true))
+      world.clock.after(0, () => this.find(request, reply, turns + 1));
+    else reply(this.pageOf(index, request));
+  }
+
+  private pageOf(index: KeptIndex | undefined, request: Find): MessageOf<"find-reply"> {
+    const { latticeOf, isBuilt, hasAllAccepted, onDamaged } = this.deps;
     if (index === undefined || !isBuilt(index)) return { kind: "find-reply", status: "building" };
     const isAgreed = latticeOf(index.bucket).tag === agreed.tag;
     if (isAgreed && !hasAllAccepted()) return { kind: "find-reply", status: "unable" };
     try {
       // The record of an agreed key may be behind its accepted state, so only a read can tell its value.
       // That read also decides the expiry of a value from before a conversion, whose entry still names its time.
-      const { hits, last, entriesSeen } = this.read(index, isAgreed ? { ...request, nowMs: 0 } : request, !isAgreed);
-      const expired = entriesSeen - hits.length;
+      const page = this.read(index, isAgreed ? { ...request, nowMs: 0 } : request, !isAgreed);
+      const expired = page.entriesSeen - page.hits.length;
       if (expired > 0) this.deps.world.meter.count("murmur_dead_cells_passed_total", { read: "find" }, expired);
+      const { hits, last, entriesSeen } = index.isOnArray ? this.withBacklog(index, request, page) : page;
       return { kind: "find-reply", status: "ok", ready: this.readyPartitions(request), hits, last, entriesSeen };
     } catch (error) {
       if (!(error instanceof StorageDamage)) throw error;
@@ -63,7 +80,7 @@ export class IndexPages {
   }
 
   /** Reads until the page has its hits or its bytes, or `scanRowsMax` entries are read. Throws StorageDamage. */
-  private read(index: KeptIndex, request: Find, withStates: boolean): Omit<IndexPage, "status" | "ready"> {
+  private read(index: KeptIndex, request: Find, withStates: boolean): Page {
     const { world, limits } = this.deps;
     const stateOf = withStates ? this.statesFor(index, request) : undefined;
     let { from, to, rowsMax, order } = firstScanOf(request, limits.scanRowsMax);
@@ -91,6 +108,24 @@ export class IndexPages {
       else from = positionAfter(end);
     }
     return { hits, last: undefined, entriesSeen };
+  }
+
+  /** Adds the records that may still lack entries within the span of a page. Throws StorageDamage. */
+  private withBacklog(index: KeptIndex, request: Find, page: Page): Page {
+    const places = this.deps.backlog.firstPlaces(index, request);
+    if (places.length === 0) return page;
+    const compare = (a: Uint8Array, b: Uint8Array) => (request.isReverse ? compareBytes(b, a) : compareBytes(a, b));
+    const known = new Set(page.hits.map(({ place }) => bytesToMapKey(place)));
+    const added = places
+      .filter(
+        (place) => (page.last === undefined || compare(place, page.last) <= 0) && !known.has(bytesToMapKey(place)),
+      )
+      .map((place) => ({ place, state: undefined }));
+
+    const all = [...page.hits, ...added].sort((a, b) => compare(a.place, b.place));
+    const hits = all.slice(0, Math.max(1, request.hitsMax));
+    const last = hits.length < all.length ? hits.at(-1)?.place : page.last;
+    return { hits, last, entriesSeen: Math.max(page.entriesSeen, hits.length) };
   }
 
   /**

@@ -11,7 +11,9 @@
  */
 
 import { bytesToMapKey, compareBytes, equalBytes, wordAt } from "../../util/bytes.js";
-import { type Read, StorageDamage, type StoreEntry, type Write } from "../ports.js";
+import { INDEX_ELEMENTS_MAX } from "../config/index-definition.js";
+import { MIB } from "../config/limit.js";
+import { type Read, StorageDamage, type Write } from "../ports.js";
 import type { SyncDeps } from "../repair/blocks.js";
 import { isPossibleStorageKey } from "../repair/scrub.js";
 import { ALL_AGREEMENTS, agreementKeyOf, storageKeyOfAgreement } from "../replica/agreement/acceptor.js";
@@ -26,21 +28,25 @@ import {
   TOKEN_MAX,
   TOKEN_OFFSET,
 } from "../replica/storage-keys.js";
-import type { Value } from "./entry-changes.js";
+import type { Backlog, DeferredWrite } from "./backlog.js";
+import { costOfEntry, entriesThatFit } from "./entry-costs.js";
 import {
-  entriesOf,
+  elementsIn,
   type IndexEntries,
   type KeptIndex,
   keyAt,
   PLACE_OFFSET,
   storageKeyOfPlace,
+  writeOfEntry,
 } from "./index-entries.js";
 import type { KnownTerms } from "./known-terms.js";
-import { tuplesOf } from "./tuples.js";
+import { TermSet, type Value } from "./term-set.js";
+import { noTupleReason } from "./tuples.js";
 import type { ValueCounts } from "./value-counts.js";
 
 export interface SliceDeps extends Pick<SyncDeps, "storage" | "limits" | "ring" | "jobs" | "onDisorder"> {
   readonly indexEntries: Pick<IndexEntries, "all" | "isAgreed" | "valuesOf" | "pendingRecords">;
+  readonly backlog: Backlog;
   readonly directory: BucketWalkDeps["directory"];
   readonly agreementDirectory: Pick<AgreementDirectory, "storageKeysOf">;
   readonly onDamaged: (storageKey: Uint8Array) => void;
@@ -50,6 +56,10 @@ export interface SliceDeps extends Pick<SyncDeps, "storage" | "limits" | "ring" 
 const SLICE_RECORDS_MAX = 256;
 /** A record with an array has many entries, so a slice also ends when it has worked out this number of them. */
 const SLICE_ENTRIES_MAX = 2048;
+/** A record whose missing entries cost more than this is left to the backlog, and a slice ends when its writes do. */
+const SLICE_COST_MAX = MIB / 2;
+/** To compare a record with more terms would take too long for one step. Only a check does so. */
+const COMPARED_TERMS_MAX = 2 * INDEX_ELEMENTS_MAX;
 /** A slice that a busy node has shortened has only so many entries for each record of its size. */
 const BUSY_ENTRIES_PER_RECORD = 4;
 /** The sizes of agreements that are read one by one are not known before, so a slice takes few of them. */
@@ -77,11 +87,19 @@ export function isPassed(storageKey: Uint8Array, position: Uint8Array | undefine
 
 export class IndexSlice {
   readonly writes: Write[] = [];
+  /** The records whose entries are left to the backlog. */
+  readonly deferred: DeferredWrite[] = [];
+  /** How many entries were wrong or missing. Those that only wait for the backlog do not count. */
+  wrong = 0;
   /** Whether a record could not be read, so that entries of this slice may still be wrong. */
   hasDamage = false;
   /** How many records the slice has compared. */
   records = 0;
   private entries = 0;
+  private cost = 0;
+  /** The most entries that the slice adds. Each of them may change pages of its own. */
+  private readonly additionsMax: number;
+  private additions = 0;
   private readonly entriesMax: number;
   private readonly scan: Exclude<Read, Uint8Array>;
   /** Only a slice of the records has it. */
@@ -98,6 +116,7 @@ export class IndexSlice {
     from: Uint8Array,
     readonly counts: ValueCounts,
     private readonly known: KnownTerms,
+    private readonly isCheck: boolean,
   ) {
     const { limits, ring, jobs } = deps;
     const placement = ring.placementOf(index.bucket);
@@ -105,6 +124,7 @@ export class IndexSlice {
     const usual = { rowsMax: Math.min(limits.scanRowsMax, SLICE_RECORDS_MAX), bytesMax: limits.scrubBytesMax };
     const size = jobs.throttle.stepSize("heavy", usual);
     this.entriesMax = size.rowsMax < usual.rowsMax ? BUSY_ENTRIES_PER_RECORD * size.rowsMax : SLICE_ENTRIES_MAX;
+    this.additionsMax = entriesThatFit(deps.storage.spareBytes?.()) / 2;
     if (from[0] === SPACE.indexes) {
       // Any key of the index is read, because a damaged one may lie behind all places.
       this.scan = { from, to: keyAt(index.number + 1), ...size };
@@ -173,27 +193,30 @@ export class IndexSlice {
   }
 
   private get isFull(): boolean {
-    return this.entries >= this.entriesMax;
+    return this.entries >= this.entriesMax || this.cost >= SLICE_COST_MAX || this.additions >= this.additionsMax;
   }
 
-  private entriesOf(storageKey: Uint8Array, values: readonly Value[]): StoreEntry[] {
-    const entries = entriesOf(this.index, storageKey, values);
-    this.entries += entries.length;
-    return entries;
+  private termsOf(values: readonly Value[]): TermSet {
+    const terms = new TermSet(this.index.parsedFields, values);
+    this.entries += terms.size;
+    return terms;
   }
 
   /** Returns the bytes of the values that it has read. */
   private dropIfSurplus(key: Uint8Array): number {
-    const { indexEntries, storage } = this.deps;
+    const { indexEntries, storage, backlog } = this.deps;
     const storageKey = storageKeyOfPlace(this.index, key.subarray(PLACE_OFFSET));
-    if (storageKey !== undefined && this.known.vouchesFor(storageKey, key)) return 0;
+    const term = key.subarray(PLACE_OFFSET, key.length - (storageKey?.length ?? 0));
+    if (storageKey !== undefined && this.known.vouchesFor(storageKey, term)) return 0;
     try {
       const { stored, accepted } = storageKey === undefined ? NO_VALUES : indexEntries.valuesOf(storageKey);
       const values = [...stored, ...accepted];
-      const needed = storageKey === undefined ? [] : this.entriesOf(storageKey, values);
+      const needed = this.termsOf(values);
       if (storageKey !== undefined) this.known.note(storageKey, needed);
-      const isNeeded = needed.some((own) => equalBytes(own.key, key));
-      if (!isNeeded && storage.latest(key) !== undefined) this.writes.push({ key, value: undefined });
+      if (!needed.has(term) && storage.latest(key) !== undefined) {
+        this.writes.push({ key, value: undefined });
+        if (storageKey === undefined || backlog.itemOf(storageKey) === undefined) this.wrong++;
+      }
       return values.reduce((sum, { bytes }) => sum + bytes, 0);
     } catch (error) {
       this.onUnreadable(storageKey, error);
@@ -202,24 +225,51 @@ export class IndexSlice {
   }
 
   private addMissing(storageKey: Uint8Array, isCounted: boolean): void {
-    const { indexEntries, storage } = this.deps;
+    const { indexEntries, backlog } = this.deps;
     if (bucketIn(storageKey) !== this.index.bucket) return;
     try {
       const { stored, accepted } = indexEntries.valuesOf(storageKey);
-      for (const entry of this.entriesOf(storageKey, [...stored, ...accepted])) {
-        const present = storage.latest(entry.key);
-        if (present === undefined || !equalBytes(present, entry.value)) this.writes.push(entry);
-      }
+      if (!backlog.holds(storageKey)) this.addEntries(storageKey, [...stored, ...accepted]);
       if (isCounted) this.count(storageKey, stored);
     } catch (error) {
       this.onUnreadable(storageKey, error);
     }
   }
 
+  /** Adds the writes of the entries that a record lacks, or leaves it to the backlog if they are too many. */
+  private addEntries(storageKey: Uint8Array, values: readonly Value[]): void {
+    const { index, isCheck } = this;
+    const elements = elementsIn([index], values);
+    if (elements > COMPARED_TERMS_MAX && !isCheck) return this.defer(storageKey, values, elements);
+
+    const missing: Write[] = [];
+    let cost = 0;
+    for (const term of this.termsOf(values).terms()) {
+      const entry = writeOfEntry(index, term, storageKey);
+      const present = this.deps.storage.latest(entry.key);
+      if (present !== undefined && equalBytes(present, entry.value)) continue;
+      this.wrong++;
+      if (isCheck) continue;
+      missing.push(entry);
+      cost += costOfEntry(entry.key.length);
+      const isTooMuch = cost > SLICE_COST_MAX || missing.length > this.additionsMax;
+      if (isTooMuch && index.isOnArray) return this.defer(storageKey, values, elements);
+    }
+    this.writes.push(...missing);
+    this.cost += cost;
+    this.additions += missing.length;
+  }
+
+  private defer(storageKey: Uint8Array, values: readonly Value[], entries: number): void {
+    const bytes = values.reduce((sum, value) => sum + value.bytes, 0);
+    this.entries += entries;
+    this.deferred.push({ storageKey, former: [], formerEntries: 0, entries, bytes });
+  }
+
   private count(storageKey: Uint8Array, values: readonly Value[]): void {
     const { counts } = this;
     for (const { json } of values) {
-      if (typeof tuplesOf(this.index.parsedFields, json) !== "string") counts.indexed++;
+      if (noTupleReason(this.index.parsedFields, json) === undefined) counts.indexed++;
       else {
         counts.unindexed++;
         counts.example ??= Uint8Array.from(storageKey);

@@ -1,6 +1,6 @@
 /**
- * The upkeep of this node's secondary indexes: one walk for each index that is in effect (index-walk.ts), and the
- * deletion of the entries of all others.
+ * The upkeep of this node's secondary indexes: one walk for each index that is in effect (index-walk.ts), the job of
+ * the backlog (backlog-job.ts), and the deletion of the entries of all others.
  */
 
 import { wordAt } from "../../util/bytes.js";
@@ -10,9 +10,13 @@ import type { JobRun } from "../jobs/runner.js";
 import { type StepSize, scanSize } from "../jobs/step-size.js";
 import type { Read, Write } from "../ports.js";
 import type { ScrubOrder } from "../repair/scrub.js";
+import { BACKLOG_NUMBER } from "./backlog.js";
+import { BacklogJob, type BacklogJobDeps } from "./backlog-job.js";
 import { ALL_INDEXES, type KeptIndex, keyAt } from "./index-entries.js";
 import { definitionOf, type IndexStatus, IndexWalk, type WalkDeps } from "./index-walk.js";
 import type { CountChange } from "./value-counts.js";
+
+type UpkeepDeps = WalkDeps & Pick<BacklogJobDeps, "indexEntries">;
 
 export class IndexUpkeep implements Job {
   readonly name = "index-drop";
@@ -24,15 +28,31 @@ export class IndexUpkeep implements Job {
   /** The last entry that was deleted, while there may be more. */
   private lastDeleted: Uint8Array | undefined;
 
-  constructor(private readonly deps: WalkDeps) {
+  readonly backlogJob: BacklogJob;
+  /** The keys of items of the backlog that were found damaged at the start. */
+  private readonly damagedItems: readonly Uint8Array[];
+
+  constructor(private readonly deps: UpkeepDeps) {
     this.job = deps.jobs.add(this);
+    this.backlogJob = new BacklogJob({
+      ...deps,
+      onLeftToWalks: (bucket) => this.leaveToWalks(bucket),
+      onEmpty: () => deps.storage.commit(this.progressOnArrays(), () => {}),
+    });
+    const damaged = deps.backlog.load();
+    this.damagedItems = damaged ?? [];
     this.follow();
+    // A record that has lost its item may lack entries.
+    if (damaged?.length !== 0) this.onDoubted();
   }
 
   start(): void {
     this.isRunning = true;
     for (const walk of this.walks.values()) walk.start();
+    const deletes = this.damagedItems.map((key) => ({ key, value: undefined }));
+    if (deletes.length > 0) this.deps.storage.commit(deletes, () => {});
     this.job.start();
+    this.backlogJob.start();
   }
 
   stop(): void {
@@ -58,7 +78,9 @@ export class IndexUpkeep implements Job {
       this.walks.set(index.number, walk);
       if (this.isRunning) walk.start();
     }
-    if (dropped.length + added.length > 0) this.showBuilding();
+    if (dropped.length + added.length === 0) return;
+    this.showBuilding();
+    this.backlogJob.restart();
   }
 
   isBuilt({ number }: KeptIndex): boolean {
@@ -80,9 +102,27 @@ export class IndexUpkeep implements Job {
     return walk === undefined ? [] : [walk.doubt()];
   }
 
+  /** See `IndexWalk.takeLeftovers`. */
+  leaveToWalk({ number }: KeptIndex): readonly Write[] {
+    const walk = this.walks.get(number);
+    return walk === undefined ? [] : [walk.takeLeftovers()];
+  }
+
+  /** Does the same for all indexes on arrays of a bucket. */
+  leaveToWalks(bucket: string): readonly Write[] {
+    return this.deps.indexEntries.onArraysOf(bucket).flatMap((index) => this.leaveToWalk(index));
+  }
+
+  /** The progress of the indexes on arrays, of one bucket or of all. It also says whether there is a backlog. */
+  progressOnArrays(bucket?: string): Write[] {
+    const isMeant = ({ index }: IndexWalk) => index.isOnArray && (bucket ?? index.bucket) === index.bucket;
+    return [...this.walks.values()].filter(isMeant).map((walk) => walk.record());
+  }
+
   /** The store may have lost acknowledged writes, and with them entries. */
   onDoubted(): void {
     for (const walk of this.walks.values()) walk.reset();
+    this.backlogJob.restart();
   }
 
   /**
@@ -121,7 +161,7 @@ export class IndexUpkeep implements Job {
 
   private leftOver(): Write[] {
     const { storage } = this.deps;
-    for (let from: Uint8Array = ALL_INDEXES.from; ;) {
+    for (let from = keyAt(BACKLOG_NUMBER + 1); ;) {
       const [first] = storage.scan(from, ALL_INDEXES.to, 1);
       if (first === undefined) return [];
       const number = wordAt(first.key, 1);

@@ -99,6 +99,11 @@ const UNBUILT: Progress = {
 };
 /** The wait after damage or a failed commit, and before a walk that is due. */
 const PAUSE_MS = 1000;
+/**
+ * The stored definition has this end while the backlog may have records. A release that knows no backlog then takes the
+ * progress for that of another index, and builds this one again.
+ */
+const WITH_BACKLOG = " with a backlog";
 
 /**
  * What makes two indexes the same. The number alone does not, because a cluster log that is founded again counts again.
@@ -141,6 +146,8 @@ export class IndexWalk implements Job {
   private mustSave = false;
   /** Whether the running walk adds the entries that an earlier release has left out. Their lack is no damage. */
   private isCatchingUp = false;
+  /** Whether writes have left entries to this walk or the next one. Those are no damage either. */
+  private hasLeftovers = false;
   private knownTerms = new KnownTerms();
 
   constructor(
@@ -190,6 +197,17 @@ export class IndexWalk implements Job {
     return this.recordOf(this.progress);
   }
 
+  /** Like `doubt`, for entries that a write has left on purpose. */
+  takeLeftovers(): Write {
+    this.hasLeftovers = true;
+    return this.doubt();
+  }
+
+  /** The write of the present progress. */
+  record(): Write {
+    return this.recordOf(this.progress);
+  }
+
   /**
    * Corrects the counts for a write of a record, and returns the write that stores them in its commit. The record has
    * the durable position, because a pending slice may still fail.
@@ -236,7 +254,8 @@ export class IndexWalk implements Job {
 
   private nextSlice(): IndexSlice | undefined {
     const { position, counted } = this.progress;
-    return position && new IndexSlice(this.deps, this.index, position, { ...counted }, this.knownTerms);
+    const isCheck = this.order?.isCheck === true;
+    return position && new IndexSlice(this.deps, this.index, position, { ...counted }, this.knownTerms, isCheck);
   }
 
   private begin(step: JobStep): void {
@@ -254,21 +273,33 @@ export class IndexWalk implements Job {
   }
 
   private walk(step: JobStep, slice: IndexSlice): void {
-    const { storage, clock } = this.deps;
+    const { storage, clock, backlog } = this.deps;
     const position = slice.compare();
     const { writes, counts } = slice;
     // An operator's repair must end, and reports damaged records itself.
     if (slice.hasDamage && this.order === undefined) return step.end(this.wait(UNTIL_REPAIRED));
     const bytes = writes.reduce((sum, { key, value }) => sum + (value ? key.length + value.length : 0), 0);
     const mayWrite = this.order?.isCheck !== true && (bytes === 0 || storage.claimRoom(bytes));
-    if (!mayWrite && this.order === undefined) return step.end(this.wait("the disk has room"));
+    const mustWait = !mayWrite || (slice.deferred.length > 0 && backlog.pressure > 0);
+    if (mustWait && this.order === undefined) {
+      // The entries that deletes have left take room, and only the beginning of a walk removes them.
+      if (this.isDue && (!mayWrite || backlog.lacksRoom)) return this.begin(step);
+      return step.end(mayWrite && !backlog.lacksRoom ? busy(PAUSE_MS) : this.wait("the disk has room"));
+    }
     this.isDue ||= slice.hasDamage || (!mayWrite && writes.length > 0 && this.order?.isCheck === false);
     // A check mends nothing, so it must not postpone the next walk that does.
     const endedAtMs = this.order?.isCheck === true ? this.progress.endedAtMs : Math.floor(clock.wallMs());
     const ended = { isBuilt: true, lastCounted: counts, endedAtMs };
     const next = { ...this.progress, position, counted: counts, ...(position === undefined ? ended : {}) };
     step.count(slice.records);
-    this.save(step, next, mayWrite ? writes : [], writes.length);
+    const batch = mayWrite ? writes : [];
+    const items = slice.deferred.map((record) => backlog.adopt(record, batch));
+    this.save(step, next, batch, slice.wrong);
+    if (items.length === 0) return;
+    // The step hears nothing of its commit if the walk is stopped meanwhile.
+    storage.commit([], (error) => {
+      for (const item of items) backlog.onCommitted(item, error === undefined);
+    });
   }
 
   /** Called when a slice is durable, before its progress counts. */
@@ -276,11 +307,12 @@ export class IndexWalk implements Job {
     const { meter, log } = this.deps;
     const { bucket, name } = this.index;
     this.hasWarned = false;
-    if (this.isBuilt && wrong > 0 && !this.isCatchingUp)
+    if (this.isBuilt && wrong > 0 && !this.isCatchingUp && !this.hasLeftovers)
       meter.count("murmur_scrub_found_total", { kind: "entry" }, wrong);
     if (this.order !== undefined) this.order.wrong += wrong;
     if (position !== undefined) return;
     this.isCatchingUp = false;
+    this.hasLeftovers &&= this.isDue;
     this.knownTerms = new KnownTerms();
     const { indexed, unindexed } = counted;
     if (!this.isBuilt)
@@ -328,7 +360,9 @@ export class IndexWalk implements Job {
   private recordOf(progress: Progress): Write {
     const { actor } = this.deps.hybridClock;
     const writer = new Writer();
-    const { definition, isDue } = this;
+    const { isDue } = this;
+    const mayLackEntries = this.index.isOnArray && !this.deps.backlog.isEmpty;
+    const definition = mayLackEntries ? this.definition + WITH_BACKLOG : this.definition;
     const { isBuilt, position, counted, lastCounted, endedAtMs } = progress;
     const stored = {
       actor,
@@ -351,7 +385,8 @@ export class IndexWalk implements Job {
     const bytes = readOwnRecord(storage, keyAt(this.index.number));
     try {
       const stored = bytes && storedProgress.read(new Reader(bytes));
-      return stored?.actor === hybridClock.actor && stored.definition === this.definition ? stored : undefined;
+      const definitions = [this.definition, this.definition + WITH_BACKLOG];
+      return stored?.actor === hybridClock.actor && definitions.includes(stored.definition) ? stored : undefined;
     } catch (error) {
       if (!(error instanceof MalformedBytes)) throw error;
       return undefined;

@@ -7,7 +7,7 @@
 import { bytesToMapKey, wordAt } from "../../util/bytes.js";
 import { hash128 } from "../../util/hash.js";
 import { lowerBound } from "../../util/sorted.js";
-import type { StoreEntry } from "../ports.js";
+import type { TermSet } from "./term-set.js";
 
 /** Fewer entries are worked out again. */
 const ENTRIES_MIN = 64;
@@ -17,28 +17,28 @@ const RECORD_BYTES = 256;
 /** Beyond that memory, the entries of a longer array than this stay unchecked. */
 const RECHECKED_MAX = 256;
 
-const hashOf = (key: Uint8Array): number => wordAt(hash128(0, key), 0);
+const hashOf = (term: Uint8Array): number => wordAt(hash128(0, term), 0);
 
 export class KnownTerms {
-  /** The hashes of the keys of a record's entries, ascending. */
+  /** The hashes of a record's terms, ascending. */
   private readonly hashes = new Map<string, Uint32Array | "unchecked">();
   private bytes = 0;
 
-  /** Whether an entry may stay without a look at its record. A write since then has removed what it no longer needs. */
-  vouchesFor(storageKey: Uint8Array, entryKey: Uint8Array): boolean {
+  /** Whether an entry may stay without a look at its record. A later write sees to the entries that it outdates. */
+  vouchesFor(storageKey: Uint8Array, term: Uint8Array): boolean {
     const hashes = this.hashes.size === 0 ? undefined : this.hashes.get(bytesToMapKey(storageKey));
     if (typeof hashes !== "object") return hashes === "unchecked";
-    const hash = hashOf(entryKey);
+    const hash = hashOf(term);
     return hashes[lowerBound(0, hashes.length, (at) => (hashes[at] as number) < hash)] === hash;
   }
 
-  /** Notes the entries that a record must have now. */
-  note(storageKey: Uint8Array, entries: readonly StoreEntry[]): void {
-    if (entries.length < ENTRIES_MIN) return;
+  /** Notes the terms that a record must have now. */
+  note(storageKey: Uint8Array, terms: TermSet): void {
+    if (terms.size < ENTRIES_MIN) return;
     const name = bytesToMapKey(storageKey);
     if (this.bytes < BYTES_MAX) {
-      this.bytes += RECORD_BYTES + 4 * entries.length;
-      this.hashes.set(name, Uint32Array.from(entries, ({ key }) => hashOf(key)).sort());
-    } else if (entries.length > RECHECKED_MAX) this.hashes.set(name, "unchecked");
+      this.bytes += RECORD_BYTES + 4 * terms.size;
+      this.hashes.set(name, Uint32Array.from(terms.terms(), ({ bytes }) => hashOf(bytes)).sort());
+    } else if (terms.size > RECHECKED_MAX) this.hashes.set(name, "unchecked");
   }
 }

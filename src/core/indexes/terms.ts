@@ -18,7 +18,7 @@
  * never change.
  */
 
-import { compareBytes, utf8, Writer } from "../../util/bytes.js";
+import { bytesToMapKey, compareBytes, utf8, Writer } from "../../util/bytes.js";
 import { hash128 } from "../../util/hash.js";
 import { parseUpperLevels } from "../../util/json-levels.js";
 import { parseMembers } from "../../util/json-members.js";
@@ -61,6 +61,7 @@ const TEXT_SHIFT = 2;
 const HASH_BYTES = 8;
 const HASH_SEED = 0x7465726d;
 const INVERTED = 0xff;
+const ASCII_MAX = 0x7f;
 
 /** The longest term of an index without typed fields. */
 export const TERM_BYTES_MAX = INDEX_FIELDS_MAX * (1 + TEXT_BYTES_MAX + 1 + HASH_BYTES);
@@ -223,8 +224,44 @@ function cutOf(field: IndexField | undefined): number {
   return field?.type === undefined ? TEXT_BYTES_MAX : Number.POSITIVE_INFINITY;
 }
 
-function directedPartOf(value: FieldValue, field: IndexField | undefined): Uint8Array {
+/** The part of a term that a field has with this value. */
+export function directedPartOf(value: FieldValue, field: IndexField | undefined): Uint8Array {
   return directed(partOf(value, cutOf(field)), field?.isDescending === true);
+}
+
+const numberBytes = new DataView(new ArrayBuffer(NUMBER_BYTES));
+const shortPart = Buffer.alloc(1 + TEXT_BYTES_MAX + 1);
+
+/** The same part as a map key. An array has thousands, so those of numbers and of short ASCII texts allocate nothing else. */
+export function mapKeyOfPart(value: FieldValue, field: IndexField): string {
+  const mask = field.isDescending ? INVERTED : 0;
+  if (typeof value === "number") {
+    numberBytes.setFloat64(0, value === 0 ? 0 : value);
+    const flipped = value < 0 ? mask ^ INVERTED : mask;
+    const byte = (at: number) => numberBytes.getUint8(at) ^ flipped;
+    const first = value < 0 ? byte(0) : byte(0) ^ 0x80;
+    return String.fromCharCode(
+      TAGS.number ^ mask,
+      first,
+      byte(1),
+      byte(2),
+      byte(3),
+      byte(4),
+      byte(5),
+      byte(6),
+      byte(7),
+    );
+  }
+  if (typeof value !== "string" || value.length > TEXT_BYTES_MAX) return bytesToMapKey(directedPartOf(value, field));
+
+  shortPart[0] = TAGS.text ^ mask;
+  for (let at = 0; at < value.length; at++) {
+    const code = value.charCodeAt(at);
+    if (code > ASCII_MAX) return bytesToMapKey(directedPartOf(value, field));
+    shortPart[1 + at] = (code + TEXT_SHIFT) ^ mask;
+  }
+  shortPart[1 + value.length] = END_OF_TEXT ^ mask;
+  return shortPart.toString("latin1", 0, value.length + 2);
 }
 
 /** The part of an ascending field. */

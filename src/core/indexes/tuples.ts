@@ -27,6 +27,20 @@ export function tuplesOf(fields: readonly IndexField[], json: unknown): Tuple[] 
   return tuples.length === 0 ? reason : tuples;
 }
 
+/** Why a value has no tuple, or undefined if it has one. This stops at the first element of an array that has one. */
+export function noTupleReason(fields: readonly IndexField[], json: unknown): NoTuple | undefined {
+  if (elementsOf(fields, json).some((element) => typeof tupleOf(fields, json, element) !== "string")) return undefined;
+  const tuples = tuplesOf(fields, json);
+  return typeof tuples === "string" ? tuples : undefined;
+}
+
+/** The elements of the array that an index is on. There are none if it is on no array, or the value has none. */
+export function elementsOf(fields: readonly IndexField[], json: unknown): readonly unknown[] {
+  const arrayField = fields.find(({ inElement }) => inElement !== undefined);
+  const elements = arrayField && valueAt(json, arrayField.path);
+  return Array.isArray(elements) ? elements : [];
+}
+
 function tupleOf(fields: readonly IndexField[], json: unknown, element: unknown): Tuple | NoTuple {
   const tuple: FieldValue[] = [];
   for (const { path, inElement, type } of fields) {

@@ -3,13 +3,17 @@
  */
 
 import type { DynamoCore } from "../dynamo-core.js";
+import { Backlog } from "./backlog.js";
 import type { FindDeps } from "./find.js";
 import { IndexEntries } from "./index-entries.js";
 import { IndexPages } from "./index-pages.js";
 import { IndexUpkeep } from "./index-upkeep.js";
+import { WriteCosts } from "./write-costs.js";
 
 export interface IndexDeps {
   readonly upkeep: IndexUpkeep;
+  readonly backlog: Backlog;
+  readonly writeCosts: WriteCosts;
   readonly pages: IndexPages;
   readonly finds: FindDeps;
 }
@@ -19,20 +23,32 @@ export function openIndexes(core: DynamoCore): IndexDeps {
   const { incarnation, local, network, background, coordinators } = core;
   const { hybridClock, readiness, acceptorStatus, lostData } = incarnation;
   const { replica } = local;
-  const indexEntries = new IndexEntries({
+  const writeCosts = new WriteCosts(() => indexEntries);
+  const indexEntries: IndexEntries = new IndexEntries({
     world,
     ring,
     latticeOf,
     onDoubt: (index) => upkeep.doubt(index),
+    onLeftToWalk: (index) => upkeep.leaveToWalk(index),
+    backlog: () => backlog,
+    onArrayCost: (bucket, cost, stateBytes) => writeCosts.onArrayCost(bucket, cost, stateBytes),
     onCounted: (index, change) => upkeep.count(index, change),
   });
   core.derived.add(indexEntries);
+  const backlog: Backlog = new Backlog({
+    ...world,
+    indexEntries,
+    onLeftToWalks: (bucket) => upkeep.leaveToWalks(bucket),
+    onItem: (bucket) => upkeep.progressOnArrays(bucket),
+    onWork: () => upkeep.backlogJob.wake(),
+  });
   const upkeep: IndexUpkeep = new IndexUpkeep({
     ...world,
     limits,
     ring,
     hybridClock,
     indexEntries,
+    backlog,
     directory: local.directory,
     agreementDirectory: local.acceptor.directory,
     jobs: core.jobs,
@@ -46,10 +62,11 @@ export function openIndexes(core: DynamoCore): IndexDeps {
     readiness,
     latticeOf,
     indexEntries,
+    backlog,
     replica,
     isBuilt: (index) => upkeep.isBuilt(index),
     hasAllAccepted: () => acceptorStatus.isAdmitted && network.peers.isConfirmed,
     onDamaged: (index) => void upkeep.doubt(index),
   });
-  return { upkeep, pages, finds: { ...coordinators.lists, ring, indexEntries, lostData } };
+  return { upkeep, backlog, writeCosts, pages, finds: { ...coordinators.lists, ring, indexEntries, lostData } };
 }

@@ -41,6 +41,8 @@ export const JOB_NAMES = [
   "agreement-upkeep",
   // Builds or checks one index.
   "index-walk",
+  // Writes and removes the entries of long arrays.
+  "index-backlog",
   // Deletes the entries of dropped indexes.
   "index-drop",
   // Builds the directory for listings, and takes large buckets out of it.

@@ -2,7 +2,7 @@
  * Estimates the work of a client's request, by which it waits in the request queue or passes it (request-queue.ts).
  *
  * The unit is the *weight* of a small put. A put says its own size. A read, a page or the change of a collection does
- * not, so it is taken to be like the last ones of its key or its kind.
+ * not, so it is taken to be like the last ones of its key or its kind. The entries of indexes count as a part of a write.
  */
 
 import { bytesToMapKey } from "../../util/bytes.js";
@@ -11,6 +11,7 @@ import { keyNameOf } from "../coordinator/diagnostics/hot-keys.js";
 import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/requests.js";
 import { BYTES_PER_WEIGHT, weightOf } from "../coordinator/slicing.js";
 import type { View } from "../crdt/lattice.js";
+import type { WriteCosts } from "../indexes/write-costs.js";
 import { bytesOfOp } from "../rpc/codec-fields.js";
 import { isLarge } from "./queue-rule.js";
 import type { Work } from "./request-queue.js";
@@ -27,6 +28,11 @@ const OUTLIER_FACTOR = 3;
 /** The first request of a kind has run out of time, and has not merely been refused, if it fails after this long. */
 const SLOW_FAILURE_MS = 250;
 
+/** What the indexes of a bucket add to its writes. Buckets have the names that clients use. */
+export type IndexCosts = Pick<WriteCosts, "costOf" | "hasHeavyWrites">;
+
+const NO_INDEXES: IndexCosts = { costOf: () => undefined, hasHeavyWrites: () => false };
+
 type Address = Pick<ReadRequest, "bucket" | "key" | "sort">;
 
 export class RequestWeights {
@@ -40,9 +46,13 @@ export class RequestWeights {
   /** Until a request of a kind has ended, the age of the first one is the least that such requests take. */
   private readonly firstBegunMs = new Map<string, number>();
   private readonly changes = new SizeSampler(SAMPLE_CHANGES);
+  private readonly deletes = new SizeSampler(SAMPLE_CHANGES);
 
   /** `storedBytesOf` is the size of a record in this node's own replica, or 0. */
-  constructor(private readonly storedBytesOf: (address: Address) => number) {}
+  constructor(
+    private readonly storedBytesOf: (address: Address) => number,
+    private readonly indexCosts: IndexCosts = NO_INDEXES,
+  ) {}
 
   ofRead(request: ReadRequest): number {
     // A read of a part of a collection costs far less than the size of its record says.
@@ -52,9 +62,24 @@ export class RequestWeights {
 
   ofWrite(request: WriteRequest): number {
     const { op } = request;
-    if (op.kind === "put") return weightOf(op.value.length);
-    if (op.kind === "delete" || op.kind === "add") return 1;
+    if (op.kind === "put") return this.ofValue(request, op.value.length);
+    if (op.kind === "delete") return this.ofDelete(request);
+    if (op.kind === "add") return 1;
     return Math.max(weightOf(bytesOfOp(op)), weightIn(this.ofChanges, request) ?? this.ofUnknownCollection(request));
+  }
+
+  private ofValue({ bucket, key, sort }: Address, bytes: number): number {
+    return weightOf(bytes + (this.indexCosts.costOf(bucket, key.length + (sort?.length ?? 0), bytes) ?? 0));
+  }
+
+  /** In a bucket with indexes, a delete parses the stored value and removes its entries, so it weighs as much as its put. */
+  private ofDelete(address: Address): number {
+    const { indexCosts, deletes } = this;
+    if (indexCosts.costOf(address.bucket, 0, 0) === undefined) return 1;
+    const looksUp = deletes.takes() || indexCosts.hasHeavyWrites(address.bucket);
+    const weight = this.ofValue(address, looksUp ? this.storedBytesOf(address) : 0);
+    if (isLarge(weight)) deletes.onLarge();
+    return weight;
   }
 
   private ofUnknownCollection(address: Address): number {

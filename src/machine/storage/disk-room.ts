@@ -96,6 +96,11 @@ export class DiskRoom {
     return Number.isFinite(this.freeBytes) ? Math.max(0, Math.floor(this.freeBytes - this.reserveBytes)) : undefined;
   }
 
+  /** Implements `Storage.spareBytes`. */
+  get spareBytes(): number {
+    return Math.min(this.walRoomBytes, this.freeBytes);
+  }
+
   /** Implements `Storage.claimRoom`. Before a refusal the disk is measured again: a delete may just have made room. */
   claim(bytes: number, measure: () => StoreSizes): boolean {
     if (bytes <= 0) return true;

@@ -288,6 +288,10 @@ export class SqliteStorage implements Storage {
     return this.store === undefined || this.store.room.claim(bytes, this.measure);
   }
 
+  spareBytes(): number | undefined {
+    return this.store?.room.spareBytes;
+  }
+
   /** Bytes of keys and values that wait for the disk, each key once. */
   pendingBytes(): number {
     return this.groups.reduce((sum, group) => sum + group.bytes, 0);

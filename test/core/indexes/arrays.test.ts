@@ -57,6 +57,7 @@ const TYPED = typedField("text", ["tags[]"]);
 
 test("the progress that release 0.3.0 has stored counts only for an index without an array or a type", () => {
   const counts = (...fields: string[]): boolean =>
-    definitionOf({ number: 1, bucket: "b", name: "i", fields, parsedFields: [] }) === JSON.stringify([1, "b", fields]);
+    definitionOf({ number: 1, bucket: "b", name: "i", fields, parsedFields: [], isOnArray: true }) ===
+    JSON.stringify([1, "b", fields]);
   assert.deepEqual([counts("tags"), counts("tags[]"), counts(TYPED)], [true, false, false]);
 });

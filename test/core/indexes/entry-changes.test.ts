@@ -1,15 +1,16 @@
 /** What the write of a record changes in an index, as tables. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { parseFields } from "../../../src/core/config/index-definition.js";
+import { type IndexField, parseFields } from "../../../src/core/config/index-definition.js";
 import {
+  arrayChangesOf,
   type EntryChanges,
   entryChangesOf,
-  type Term,
-  type Value,
   type ValueChange,
 } from "../../../src/core/indexes/entry-changes.js";
-import { termOf } from "../../../src/core/indexes/terms.js";
+import type { Term, Value } from "../../../src/core/indexes/term-set.js";
+import { type FieldValue, mapKeyOfPart, termOf } from "../../../src/core/indexes/terms.js";
+import { bytesToMapKey } from "../../../src/util/bytes.js";
 
 const FIELDS = parseFields(["name"]);
 
@@ -27,7 +28,12 @@ const [briefAda, BRIEF_ADA] = named("ada", 1000);
 const nameless: Value = { ...ada, json: {} };
 
 function changesOf(change: Partial<ValueChange>): EntryChanges {
-  return entryChangesOf(FIELDS, { before: [], after: [], beside: [], isDamaged: false, isAccepted: false, ...change });
+  const values = { before: [], after: [], beside: [], isDamaged: false, isAccepted: false, ...change };
+  const changes = entryChangesOf(FIELDS, values);
+  // The changes of arrays are worked out in another way, by the same rules.
+  const { cost, ...ofArrays } = arrayChangesOf(FIELDS, values, 0, Number.POSITIVE_INFINITY) ?? {};
+  assert.deepEqual(ofArrays, changes);
+  return changes;
 }
 
 test("a write adds the entries of its values, and removes only those that certainly have no value", () => {
@@ -63,5 +69,14 @@ test("values are counted as indexed or not, unless they are only accepted", () =
   for (const [change, ...expected] of table) {
     const { counts, unindexed } = changesOf(change);
     assert.deepEqual([counts, unindexed], expected, JSON.stringify(change));
+  }
+});
+
+test("the map key of an element has the bytes of its term", () => {
+  const numbers = [0, -0, 1, -1, 0.1, -2.5e300, 2 ** 53, Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY];
+  const texts = ["", "\0a\x7f", "a\x80", "é", "\ud800", "x".repeat(256), "x".repeat(257)];
+  const values: FieldValue[] = [null, false, true, ...numbers, ...texts];
+  for (const field of parseFields(["ids[]", "-ids[]"]) as IndexField[]) {
+    for (const value of values) assert.equal(mapKeyOfPart(value, field), bytesToMapKey(termOf([field], [value])));
   }
 });

@@ -25,6 +25,7 @@ test("a value stays in its index when its array grows to the limit, and a longer
   assert.deepEqual([status?.entries, status?.unindexed], [2, 0]);
   cluster.put("before", group(1));
   cluster.put("staff", undefined);
+  cluster.awaitRightEntries();
   assert.equal(cluster.entriesAt("n1").length, 1);
 });
 

@@ -75,6 +75,8 @@ test("every job completes a pass on an overloaded node", () => {
   overload(cluster);
   cluster.alter({ kind: "drop-index", bucket: BUCKET, name: "dropped" });
   cluster.create();
+  cluster.create(["ids[]"], "byId");
+  for (const key of ["a", "b"]) cluster.put(key, { ids: Array.from({ length: 4000 }, (_, id) => id) });
   for (const key of keys) {
     const range = { bucket: "row of register", key: utf8(key), from: undefined, to: undefined };
     assert.ok(cluster.clear("n2", { ...range, level: "QUORUM", timeoutMs: 5000 }).ok);

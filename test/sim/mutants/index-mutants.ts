@@ -7,9 +7,11 @@ const SCAN = "core/indexes/index-scan.js";
 const PAGES = "core/indexes/index-pages.js";
 const ENTRIES = "core/indexes/index-entries.js";
 const WALK = "core/indexes/index-walk.js";
+const BACKLOG = "core/indexes/backlog.js";
 
 const QUERIES = "core/indexes/find.test";
 const ARRAYS = "core/indexes/arrays.test";
+const LONG_ARRAYS = "core/indexes/backlog.test";
 const COUNTS = "core/indexes/value-counts.test";
 const UPKEEP = "core/indexes/index-upkeep.test";
 
@@ -125,9 +127,33 @@ export const DIRECTED_INDEX_MUTANTS: readonly DirectedMutant[] = [
     killedBy: [COUNTS, "fails on a full disk"],
   },
   {
+    name: "query-ignores-the-backlog",
+    defect: "a query misses the records whose entries are not written yet",
+    edits: [{ file: PAGES, find: "this.deps.backlog.firstPlaces(index, request)", replace: "[]" }],
+    killedBy: [LONG_ARRAYS, "is found at once"],
+  },
+  {
+    name: "backlog-forgets-begun-values",
+    defect: "the entries of a value stay for good if it is replaced while they are written",
+    edits: [{ file: BACKLOG, find: " && known?.isBegun === false", replace: "" }],
+    killedBy: [LONG_ARRAYS, "in the middle of its backlog: register"],
+  },
+  {
+    name: "backlog-ends-with-its-process",
+    defect: "a node does not read its backlog at a start",
+    edits: [{ file: "core/indexes/index-upkeep.js", find: "deps.backlog.load()", replace: "[]" }],
+    killedBy: [LONG_ARRAYS, "in the middle of its backlog: register"],
+  },
+  {
+    name: "deletes-overfill-the-disk",
+    defect: "deletes remove all their entries in their own commit, however little room the disk has",
+    edits: [{ file: ENTRIES, find: "removed.length > this.entriesLeft", replace: "false" }],
+    killedBy: [LONG_ARRAYS, "all entries go: team"],
+  },
+  {
     name: "index-outlives-incarnation",
     defect: "an index stays built when its store may have lost entries",
-    edits: [{ file: WALK, find: "stored?.actor === hybridClock.actor && stored.", replace: "stored?." }],
+    edits: [{ file: WALK, find: "stored?.actor === hybridClock.actor &&", replace: "stored !== undefined &&" }],
     killedBy: [UPKEEP, "a copied store builds its index again"],
   },
 ];
