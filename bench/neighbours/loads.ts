@@ -27,6 +27,21 @@ const THREE_REGIONS: Layout = {
 const EXACT_KEYS: Layout = {
   cluster: { buckets: { values: { writes: "agreed" } }, redis: { rules: [{ keys: "*", bucket: "values" }] } },
 };
+/** A build whose nodes end under this load must not take other rows with it. */
+const INDEXED_ARRAYS: Layout = {
+  cluster: {
+    buckets: {
+      groups: {
+        indexes: {
+          byId: ["ids[]"],
+          byTenant: ["tenant", "ids[]"],
+          newest: ["ids[]", "-at"],
+          byState: ["state", "ids[]"],
+        },
+      },
+    },
+  },
+};
 
 export interface HeavyLoad {
   readonly name: string;
@@ -52,6 +67,8 @@ const SET_ELEMENTS = 50_000;
 const PAGE_ITEMS = 1000;
 const TOWNS = 2;
 const FILLED_AT_ONCE = 1000;
+const GROUPS_AT_ONCE = 10;
+const GROUP_IDS = numbersFrom(0, 10_000);
 const MGET_KEYS = numbersFrom(0, PAGE_ITEMS).map(keyName);
 
 function numbersFrom(first: number, length: number): number[] {
@@ -93,6 +110,13 @@ function fillOrders(db: MurmurClient): Promise<unknown> {
 async function queryOrders(db: MurmurClient, number: number): Promise<number> {
   const index = db.bucket("orders").index("byTown");
   return (await index.find({ equal: [number % TOWNS], limit: PAGE_ITEMS })).items.length;
+}
+
+async function putGroups(db: MurmurClient, number: number): Promise<number> {
+  const value = { tenant: "acme", state: "open", at: number, ids: GROUP_IDS };
+  const groupOf = (group: number) => ({ bucket: "groups", key: `g${group}`, value });
+  await db.batch({ writes: numbersFrom(number * GROUPS_AT_ONCE, GROUPS_AT_ONCE).map(groupOf), partial: false });
+  return GROUPS_AT_ONCE;
 }
 
 export const HEAVY_LOADS: readonly HeavyLoad[] = [
@@ -141,6 +165,13 @@ export const HEAVY_LOADS: readonly HeavyLoad[] = [
     layout: EXACT_KEYS,
     callsInFlight: 3,
     call: async (_db, _number, redis) => (await redis().mget(MGET_KEYS)).length,
+  },
+  {
+    name: "indexed-arrays",
+    text: "a batch of 10 puts, each with an array of 10,000 ids that has four indexes",
+    layout: INDEXED_ARRAYS,
+    callsInFlight: 1,
+    call: putGroups,
   },
   {
     name: "fresh-nodes",

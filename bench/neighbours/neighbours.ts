@@ -4,7 +4,7 @@ import { ChosenStores, chosenRows, commandOf } from "../shared/choice.js";
 import { type BenchOptions, numberText, type Result } from "../shared/report.js";
 import { tableOf } from "../shared/round-tables.js";
 import { HEAVY_LOADS, type HeavyLoad, THREE_NODES } from "./loads.js";
-import { type Plan, runRound, type Sample, TIMEOUT_MS } from "./round.js";
+import { HEAP_MIB, type Plan, runRound, type Sample, TIMEOUT_MS } from "./round.js";
 import { progressOf, rowOf } from "./table.js";
 
 const ALL_CALLS = Number.MAX_SAFE_INTEGER;
@@ -66,7 +66,7 @@ function failuresOf({ row, build, light }: Sample): string[] {
 
 function methodOf({ perSecond, leadSeconds, seconds }: Plan, rounds: number): string[] {
   return [
-    `Three nodes with fsync. Each caller is a process of its own, with the normal priority, QUORUM, and a timeout of ${TIMEOUT_MS / 1000} s.`,
+    `Three nodes with fsync, and a heap of ${HEAP_MIB} MiB. Each caller is a process of its own, with the normal priority, QUORUM, and a timeout of ${TIMEOUT_MS / 1000} s.`,
     "Five fresh nodes get their load without a warm-up or a lead. The three regions have one node each, and are 40 ms apart in each direction.",
     `The light caller sends ${perSecond} requests a second, half of them puts. A latency counts from when its request was due, and refused requests have none.`,
     "The heavy caller keeps its calls in flight. The items of a call count only if all of them succeed.",

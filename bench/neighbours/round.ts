@@ -38,6 +38,8 @@ const FILL_TIMEOUT_MS = 30_000;
 const LIGHT_KEYS = 2000;
 const LIGHT_VALUE_BYTES = 100;
 const WARM_UP_IN_FLIGHT = 8;
+/** The heap that docs/planning.md recommends. */
+export const HEAP_MIB = 512;
 const HEAVY_CHILD = join(import.meta.dirname, "heavy-child.js");
 
 export function runRound(
@@ -49,7 +51,9 @@ export function runRound(
 ): Promise<void> {
   return closingAfter(async (keep) => {
     const consistency = { read: "QUORUM", write: "QUORUM" } as const;
-    const cluster = await benchCluster(keep, { consistency, buckets: BUCKETS, ...layout.cluster }, build);
+    const cluster = await withHeap(() =>
+      benchCluster(keep, { consistency, buckets: BUCKETS, ...layout.cluster }, build),
+    );
     const { LoadProcess } = await moduleIn<typeof loads>(build, "testing/load/process.js");
     const lightCaller = keep(new LoadProcess());
     const heavyCaller = keep(new ClientProcess<HeavyOrder, HeavyReport>(HEAVY_CHILD));
@@ -78,6 +82,17 @@ export function runRound(
       onSample({ row, build: build.name, light, heavy });
     }
   });
+}
+
+/** Only the nodes that `start` starts get the heap, and not the callers. */
+async function withHeap(start: () => Promise<TestCluster>): Promise<TestCluster> {
+  const flags = process.env.MURMUR_TEST_NODE_FLAGS ?? "";
+  process.env.MURMUR_TEST_NODE_FLAGS = `${flags} --max-old-space-size=${HEAP_MIB}`;
+  try {
+    return await start();
+  } finally {
+    process.env.MURMUR_TEST_NODE_FLAGS = flags;
+  }
 }
 
 function lightCalls(cluster: TestCluster, lastingMs: number, perSecond?: number): LoadPlan {
