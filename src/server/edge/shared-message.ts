@@ -9,9 +9,6 @@ export interface MessageHolder {
   inherit(bytes: number): void;
 }
 
-/** A shorter message is copied, so that it leaves in one write with its neighbours. */
-export const COPIED_BYTES_MAX = 4096;
-
 export class SharedMessage {
   /** Those that have not sent all of the message yet. It counts toward the first of them. */
   private readonly holders = new Set<MessageHolder>();

@@ -4,8 +4,11 @@
  */
 import type { PublishedMessage } from "../../core/pubsub/pubsub.js";
 import { bytesToMapKey } from "../../util/bytes.js";
-import { COPIED_BYTES_MAX, SharedMessage } from "../edge/shared-message.js";
+import { SharedMessage } from "../edge/shared-message.js";
 import { encodeReply } from "./reply.js";
+
+/** A shorter message is copied, so that it leaves in one write with its neighbours. */
+const COPIED_BYTES_MAX = 4096;
 
 const encoded = new WeakMap<PublishedMessage, string | SharedMessage>();
 

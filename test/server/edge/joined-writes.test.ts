@@ -84,7 +84,7 @@ test("subscribers over HTTP share the limit of unread responses, in which a long
   try {
     await publish(12, 1_000_000);
     await publisher.expect(["PUBSUB NUMSUB news", ["news", sockets.length]]);
-    await publish(1500, 4000);
+    await publish(5000, 900);
     await eventually(
       async () => Number(((await publisher.ask("PUBSUB NUMSUB news")) as unknown[])[1]) < sockets.length,
     );

@@ -183,4 +183,18 @@ export const REGRESSION_MUTANTS: readonly DirectedMutant[] = [
       },
     ],
   },
+  {
+    name: "delivery-ignores-subscribers",
+    defect: "a pipeline of messages is handed to thousands of subscribers in one turn",
+    killedBy: ["core/pubsub/pubsub.test", "messages to many subscribers"],
+    edits: [
+      { file: "core/pubsub/delivery-queue.js", find: "this.steps += subscribers *", replace: "this.steps += 0 *" },
+    ],
+  },
+  {
+    name: "batch-keeps-all-new-values",
+    defect: "a batch keeps the new value of every set that it changes",
+    killedBy: ["core/coordinator/batching/batch.test", "keeps no more new values"],
+    edits: [{ file: "core/coordinator/batching/batch.js", find: "this.newValueBytes = bytes;", replace: "" }],
+  },
 ];

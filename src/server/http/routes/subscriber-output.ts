@@ -8,6 +8,9 @@ import type { BackPressure, BufferedOutput } from "../../edge/back-pressure.js";
 import { JoinedWrites } from "../../edge/joined-writes.js";
 import type { MessageHolder, SharedMessage } from "../../edge/shared-message.js";
 
+/** About the heap that a shared message takes for each subscriber that waits for it. A shorter message is copied. */
+export const SHARING_BYTES = 1024;
+
 export class SubscriberOutput implements BufferedOutput {
   private readonly writes: JoinedWrites;
   /** The bytes of the unsent messages that count toward other subscribers. */
@@ -36,7 +39,7 @@ export class SubscriberOutput implements BufferedOutput {
 
   /** The memory that counts toward this subscriber. */
   get writableLength(): number {
-    return Math.max(0, this.unreadBytes - this.borrowedBytes);
+    return Math.max(0, this.unreadBytes - this.borrowedBytes) + SHARING_BYTES * this.releases.size;
   }
 
   /** Writes a binary string. */

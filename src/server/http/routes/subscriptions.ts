@@ -13,10 +13,10 @@ import { type PublishedMessage, scopeOf, type Topic } from "../../../core/pubsub
 import { asBuffer, textOf } from "../../../util/bytes.js";
 import { ANY_TOKEN } from "../../edge/access.js";
 import type { Edge } from "../../edge/edge.js";
-import { COPIED_BYTES_MAX, SharedMessage } from "../../edge/shared-message.js";
+import { SharedMessage } from "../../edge/shared-message.js";
 import { DRAINING } from "../server/connections.js";
 import { beginEvents } from "./events.js";
-import { SubscriberOutput } from "./subscriber-output.js";
+import { SHARING_BYTES, SubscriberOutput } from "./subscriber-output.js";
 
 export interface SubscriptionChange {
   readonly isAdded: boolean;
@@ -92,7 +92,7 @@ function fieldsOf(message: PublishedMessage): string | SharedMessage {
     const text = textOf(bytes);
     const data = text === undefined ? { channel, base64: asBuffer(bytes).toString("base64") } : { channel, text };
     const fields = Buffer.from(`${JSON.stringify(data).slice(1)}\n\n`);
-    return fields.length <= COPIED_BYTES_MAX ? fields.toString("latin1") : new SharedMessage(fields);
+    return fields.length <= SHARING_BYTES ? fields.toString("latin1") : new SharedMessage(fields);
   });
 }
 
