@@ -2,7 +2,7 @@
  * The changed records that wait in memory for the next file of the archive.
  */
 import type { Write } from "../../core/ports.js";
-import { NO_BYTES, Writer } from "../../util/bytes.js";
+import { lastingCopy, NO_BYTES, Writer } from "../../util/bytes.js";
 
 /**
  * Smaller values are copied, which leaves no objects to the garbage collector. Of larger ones only the last is kept,
@@ -22,7 +22,9 @@ export class Changes {
   add(mapKey: string, { key, value = NO_BYTES }: Write): void {
     this.largeBytes -= this.large.get(mapKey)?.value.length ?? 0;
     if (value.length > COPIED_BYTES_MAX) {
-      this.large.set(mapKey, { key, value });
+      // A value that fills most of its buffer is not worth a copy.
+      const holdsMore = value.buffer.byteLength > 2 * value.length;
+      this.large.set(mapKey, { key: lastingCopy(key), value: holdsMore ? lastingCopy(value) : value });
       this.largeBytes += value.length;
     } else {
       this.large.delete(mapKey);
@@ -33,6 +35,6 @@ export class Changes {
   /** Returns alternating keys and values, in a buffer of their size. The last value of a key counts. */
   finish(): Uint8Array {
     for (const { key, value } of this.large.values()) this.copied.long(key).long(value);
-    return new Uint8Array(this.copied.finish());
+    return lastingCopy(this.copied.finish());
   }
 }

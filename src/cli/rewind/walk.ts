@@ -7,7 +7,7 @@
  */
 
 import { encodeStorageKey, orderedToken } from "../../core/replica/storage-keys.js";
-import { compareBytes, equalBytes, NO_BYTES, utf8 } from "../../util/bytes.js";
+import { asBuffer, compareBytes, equalBytes, lastingCopy, NO_BYTES, utf8 } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
 import { failure } from "../exit.js";
 import type { Write } from "../export/exported.js";
@@ -124,7 +124,7 @@ export async function* sideBySide(
 
 /** A value is a view of the page on which it was read. The few that are kept must not keep their pages in memory. */
 function detached(content: Write["content"]): Write["content"] {
-  return "op" in content ? content : { ...content, value: Buffer.from(new Uint8Array(content.value).buffer) };
+  return "op" in content ? content : { ...content, value: asBuffer(lastingCopy(content.value)) };
 }
 
 /** The records that may differ between a backup and the live bucket, if that exists. */

@@ -6,7 +6,7 @@
  * are then decided together. That is no leader: when the replica is down, another one does the same.
  */
 
-import { bytesToMapKey } from "../../util/bytes.js";
+import { bytesToMapKey, lastingCopy } from "../../util/bytes.js";
 import { append, minOf } from "../../util/long-lists.js";
 import { TransientMap, TransientSet } from "../../util/transient-map.js";
 import type { CoordinatorDeps } from "../coordinator/deps.js";
@@ -23,9 +23,11 @@ import { freesSlot, parkedAmong, parkedUntilMs, takesSlot } from "./transactions
 const OPEN_MAX = 10_000;
 /** The most requests that one proposer decides together. */
 const BATCH_MAX = 1000;
-/** The most cells for which a promised next ballot is kept, and the most bytes of their states. */
+/** The most cells for which a promised next ballot is kept, and the most memory that they take. */
 const PROMISED_MAX = 10_000;
 const PROMISED_BYTES_MAX = 16 * 1024 * 1024;
+/** The memory of the objects of one promised ballot. */
+const PROMISE_BYTES = 500;
 /** How long a promised ballot is kept. An older one will soon be below the floor of its replicas. */
 export const PROMISED_MS_MAX = 30_000;
 /** While so many proposers run, further ones look up the size of their cell. */
@@ -189,13 +191,15 @@ export class AgreedCells {
     return this.parked.delete(name);
   }
 
-  private keep(name: string, { ballot, topologyVersion, state }: PromisedBallot, mayHaveSlot: boolean): void {
-    const { length } = state;
-    if (this.promised.size >= PROMISED_MAX || this.promisedBytes + length > PROMISED_BYTES_MAX) {
+  private keep(name: string, promised: PromisedBallot, mayHaveSlot: boolean): void {
+    const { ballot, topologyVersion } = promised;
+    const state = lastingCopy(promised.state);
+    const bytes = memoryOfPromise(name, state);
+    if (this.promised.size >= PROMISED_MAX || this.promisedBytes + bytes > PROMISED_BYTES_MAX) {
       this.promised.clear();
       this.promisedBytes = 0;
     }
-    this.promisedBytes += length;
+    this.promisedBytes += bytes;
     this.promised.set(name, { ballot, topologyVersion, state, mayHaveSlot, atMs: this.deps.clock.nowMs() });
   }
 
@@ -205,11 +209,15 @@ export class AgreedCells {
    */
   private takePromised(name: string): PromisedBallot | undefined {
     const promised = this.promised.get(name);
+    if (promised === undefined) return undefined;
     this.promised.delete(name);
-    this.promisedBytes -= promised?.state.length ?? 0;
-    if (promised === undefined || this.deps.clock.nowMs() - promised.atMs > PROMISED_MS_MAX) return undefined;
-    return promised;
+    this.promisedBytes -= memoryOfPromise(name, promised.state);
+    return this.deps.clock.nowMs() - promised.atMs > PROMISED_MS_MAX ? undefined : promised;
   }
+}
+
+function memoryOfPromise(name: string, state: Uint8Array): number {
+  return PROMISE_BYTES + name.length + state.length;
 }
 
 function notMade(status: "timeout" | "failed", detail: string): ProposeReply {

@@ -9,7 +9,7 @@
  *   until its time is over, and makes no response wrong.
  */
 
-import { bytesToMapKey, copyOf } from "../../util/bytes.js";
+import { bytesToMapKey, lastingCopy } from "../../util/bytes.js";
 import { each } from "../../util/each.js";
 import { type Agreed, agreed } from "../crdt/agreement/agreed.js";
 import type { NodeId } from "../ports.js";
@@ -85,7 +85,8 @@ export class IdPages {
     if (!hasIdsForPage(decided, limits) || this.weight >= this.idsMax * CUT_SHARE_MAX) return;
     const cell: Cell = this.cellOf(storageKey) ?? { index: new PageIndex() };
     if (cell.next !== undefined) return;
-    const next = { ...cutOf(decided, hybridClock.nowMs(), limits), isStored: false };
+    const { name, page } = cutOf(decided, hybridClock.nowMs(), limits);
+    const next = { name: lastingCopy(name), page: lastingPageOf(agreed.encode(page)), isStored: false };
     cell.next = next;
     this.cells.set(bytesToMapKey(storageKey), cell);
     this.store(storageKey, next, (isStored) => {
@@ -156,8 +157,7 @@ export class IdPages {
         if (isOver) return;
         for (const [index, { state }] of (reply?.kind === "read-reply" ? reply.responses : []).entries()) {
           if (state === undefined) continue;
-          // The copy does not keep the whole frame in memory.
-          cell.index.add(missing[index] as Uint8Array, agreed.decode(copyOf(state)) as Agreed);
+          cell.index.add(missing[index] as Uint8Array, lastingPageOf(state));
           meter.count("murmur_id_pages_total", { event: "read" });
           isOver = true;
         }
@@ -195,6 +195,11 @@ export class IdPages {
     this.weight = 0;
     for (const { index } of this.cells.values()) this.weight += index.weight;
   }
+}
+
+/** The lists of a decoded page are views of its state. */
+function lastingPageOf(state: Uint8Array): Agreed {
+  return agreed.decode(lastingCopy(state)) as Agreed;
 }
 
 interface Reading {

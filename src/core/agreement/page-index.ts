@@ -2,7 +2,7 @@
  * The pages of one cell (id-pages.ts) that a proposer has in memory, with a hash index of their ids.
  */
 
-import { bytesToMapKey, copyOf, equalBytes, NO_BYTES, wordAt } from "../../util/bytes.js";
+import { bytesToMapKey, equalBytes, lastingCopy, NO_BYTES, wordAt } from "../../util/bytes.js";
 import { append } from "../../util/long-lists.js";
 import type { Agreed } from "../crdt/agreement/agreed.js";
 import { namesIn, neededUntilMs } from "../crdt/agreement/id-page.js";
@@ -58,7 +58,7 @@ export class PageIndex {
       if (page === undefined) missing.push(name);
       else append(open, namesIn(page.pages, nowMs));
     }
-    if (missing.length === 0) this.complete = { names: copyOf(names), atMs: nowMs };
+    if (missing.length === 0) this.complete = { names: lastingCopy(names), atMs: nowMs };
     return missing;
   }
 
@@ -66,7 +66,7 @@ export class PageIndex {
   onRenamed(before: Uint8Array | undefined, after: Uint8Array | undefined): void {
     const { complete } = this;
     if (complete !== undefined && after !== undefined && equalBytes(complete.names, before ?? NO_BYTES))
-      this.complete = { names: after, atMs: complete.atMs };
+      this.complete = { names: lastingCopy(after), atMs: complete.atMs };
   }
 
   dropExpired(nowMs: number): void {

@@ -2,7 +2,7 @@
  * How many of a node's stored values have an entry in an index, and how many have none. A walk counts them, and from then
  * on each write corrects the counts in its own commit. No clock takes part, so an expired value counts until it is removed.
  */
-import { equalBytes } from "../../util/bytes.js";
+import { equalBytes, lastingCopy } from "../../util/bytes.js";
 
 export interface ValueCounts {
   indexed: number;
@@ -26,6 +26,6 @@ export function countsAfter(counts: ValueCounts, { storageKey, before, after }: 
   return {
     indexed: Math.max(0, counts.indexed + after.indexed - before.indexed),
     unindexed: Math.max(0, counts.unindexed + after.unindexed - before.unindexed),
-    example: isMended ? undefined : (counts.example ?? (after.unindexed > 0 ? Uint8Array.from(storageKey) : undefined)),
+    example: isMended ? undefined : (counts.example ?? (after.unindexed > 0 ? lastingCopy(storageKey) : undefined)),
   };
 }

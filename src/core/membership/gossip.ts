@@ -7,7 +7,7 @@
  * A node refutes any wrong entry about itself with a higher version: a suspicion, or a report of an earlier process.
  */
 
-import { copyOf, equalBytes, NO_BYTES } from "../../util/bytes.js";
+import { equalBytes, lastingCopy, NO_BYTES } from "../../util/bytes.js";
 import { DIGEST_BYTES, hash128, xorInto } from "../../util/hash.js";
 import { jitter, pick } from "../../util/seeded-random.js";
 import type { Limits } from "../config/limits.js";
@@ -187,7 +187,7 @@ export class Gossip {
     const last = this.lastGossip.get(from);
     if (last !== undefined && equalBytes(last.gossip, gossip)) return last.table;
     const table = decodeTable(gossip);
-    if (this.known.has(from)) this.lastGossip.set(from, { gossip: copyOf(gossip), table });
+    if (this.known.has(from)) this.lastGossip.set(from, { gossip: lastingCopy(gossip), table });
     this.merge(table);
     return table;
   }
@@ -275,7 +275,7 @@ export class Gossip {
   private encoded(node: NodeId, entry: MemberEntry): Uint8Array {
     const known = this.encodings.get(node);
     if (known?.entry === entry) return known.bytes;
-    const bytes = encodeEntry(node, entry);
+    const bytes = lastingCopy(encodeEntry(node, entry));
     this.encodings.set(node, { entry, bytes });
     return bytes;
   }

@@ -6,7 +6,7 @@
  * is damaged, the record comes back, but the damaged copy stays on the disk.
  */
 
-import { bytesToMapKey, copyOf } from "../../util/bytes.js";
+import { bytesToMapKey, lastingCopy } from "../../util/bytes.js";
 import { Trampoline } from "../../util/trampoline.js";
 import type { Actor } from "../crdt/stamp.js";
 import type { Cancel, NodeId } from "../ports.js";
@@ -143,9 +143,8 @@ export class RecordRepair {
     const failure = this.failed.get(mapKey);
     if (clock.nowMs() < (failure?.retryAtMs ?? 0)) return;
     if (!this.waiting.has(mapKey)) {
-      // The key is copied, because it may be a view of a whole scan.
       const actor = failure?.actor ?? hybridClock.actor;
-      this.waiting.set(mapKey, { storageKey: copyOf(storageKey), actor, rereads: 0 });
+      this.waiting.set(mapKey, { storageKey: lastingCopy(storageKey), actor, rereads: 0 });
       this.damageLog.add(storageKey);
     }
     this.next();

@@ -6,7 +6,7 @@
  * for a while, and any other state is accepted.
  */
 
-import { bytesToMapKey, equalBytes } from "../../util/bytes.js";
+import { bytesToMapKey, equalBytes, lastingCopy } from "../../util/bytes.js";
 import type { Limits } from "../config/limits.js";
 import type { Clock } from "../ports.js";
 import { digestOfRecord, encodeRecord } from "./storage-keys.js";
@@ -37,7 +37,7 @@ export class CollectedRecords {
     const mapKey = bytesToMapKey(storageKey);
     this.states.delete(mapKey);
     // A replica that does not respond for longer counts as down, and nothing is collected without it.
-    this.states.set(mapKey, { digest, untilMs: nowMs + this.limits.peerSilenceMsMax });
+    this.states.set(mapKey, { digest: lastingCopy(digest), untilMs: nowMs + this.limits.peerSilenceMsMax });
   }
 
   /** Whether exactly this state of a record was collected a moment ago. */

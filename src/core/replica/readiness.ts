@@ -18,7 +18,7 @@
  * bootstrap.ts makes a node ready at once when its operator says that the cluster is new.
  */
 
-import { clearBit, copyOf, hasBit, MalformedBytes, NO_BYTES, Reader, setBit, Writer } from "../../util/bytes.js";
+import { clearBit, hasBit, lastingCopy, MalformedBytes, NO_BYTES, Reader, setBit, Writer } from "../../util/bytes.js";
 import type { Limits } from "../config/limits.js";
 import type { Actor } from "../crdt/stamp.js";
 import type { Cancel, NodeId, Storage, World, Write } from "../ports.js";
@@ -459,7 +459,7 @@ function readRecord(
       "the stored record of ready partitions has an unknown format: another version may have written it",
     );
   if (reader.u64() !== actor && actor !== "any") return undefined;
-  const granted = Array.from({ length: reader.u8() }, () => copyOf(reader.long()));
+  const granted = Array.from({ length: reader.u8() }, () => lastingCopy(reader.long()));
   if (reader.remaining === 0) return { granted, change: changeTo(0) };
   const version = reader.u32();
   const isEmptied = reader.u8() === 1;

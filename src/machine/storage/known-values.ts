@@ -5,13 +5,19 @@
  * Memory must not hide damage from the core for long. So a *prefetched* value serves one read in the same turn, and a
  * *popular* one is forgotten whenever the store looks at its disk.
  */
+
 import type { Write } from "../../core/ports.js";
+import { lastingCopy } from "../../util/bytes.js";
 import { type Got, LEFT_OUT } from "./packed-gets.js";
 import { WriteTable } from "./write-table.js";
 
 const POPULAR_KEYS_MAX = 4096;
 const POPULAR_BYTES_MAX = 256;
 const NONE: readonly never[] = [];
+
+function isTooLarge(value: Uint8Array | undefined): boolean {
+  return value !== undefined && value.length > POPULAR_BYTES_MAX;
+}
 
 export class KnownValues {
   private prefetchedKeys: readonly Uint8Array[] = NONE;
@@ -41,14 +47,18 @@ export class KnownValues {
   }
 
   onPopularRead(key: Uint8Array, value: Uint8Array | undefined): void {
-    if (value !== undefined && value.length > POPULAR_BYTES_MAX) return;
+    if (isTooLarge(value)) return;
     if (this.popular === undefined || this.popular.size >= POPULAR_KEYS_MAX) this.popular = new WriteTable();
-    this.popular.put({ key, value });
+    this.popular.put({ key: lastingCopy(key), value: value && lastingCopy(value) });
   }
 
   onWritten(group: WriteTable): void {
     this.forgetPrefetched();
-    this.popular?.update(group);
+    this.popular?.update(group, ({ key }, { value }) => {
+      // A table cannot forget a single key.
+      if (isTooLarge(value)) this.popular = undefined;
+      return { key, value: value && lastingCopy(value) };
+    });
   }
 
   forgetAll(): void {

@@ -43,12 +43,12 @@ export class WriteTable {
     return undefined;
   }
 
-  /** Takes those writes of `later` whose keys are here already. */
-  update(later: WriteTable): void {
+  /** Replaces each write whose key `later` has too. */
+  update(later: WriteTable, replacement: (own: Write, later: Write) => Write): void {
     for (let at = 0; at < later.size; at++) {
       const write = later.writes[at] as Write;
       const index = this.slots[this.slotOf(write.key, later.hashes[at] as number)] as number;
-      if (index >= 0) this.writes[index] = write;
+      if (index >= 0) this.writes[index] = replacement(this.writes[index] as Write, write);
     }
   }
 

@@ -6,7 +6,7 @@
 import { performance } from "node:perf_hooks";
 import type { OwnSlowReport, SlowRequest } from "../../api/reports/slow-reports.js";
 import type { RequestScope } from "../../core/node/request-scope.js";
-import { asBuffer } from "../../util/bytes.js";
+import { asBuffer, lastingCopy } from "../../util/bytes.js";
 import { TokenBucket } from "../../util/token-bucket.js";
 import type { Edge } from "./edge.js";
 
@@ -75,10 +75,9 @@ export class SlowLog {
   }
 }
 
-/** The text is copied, because a slice would keep all of its original in memory. */
 function shortened(text: string | undefined): string | undefined {
   if (!text) return undefined;
-  return Buffer.from(text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}…` : text).toString();
+  return lastingCopy(text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX).toWellFormed()}…` : text);
 }
 
 function toTenths(ms: number): number {

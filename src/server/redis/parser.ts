@@ -6,6 +6,7 @@
  * Redis also takes plain lines of words. Here only `PING` may come so: a web page can make a browser send such lines to
  * any port.
  */
+import { lastingCopy } from "../../util/bytes.js";
 import { Refusal } from "./reply.js";
 
 export interface Request {
@@ -23,6 +24,8 @@ const WORD_HEAP_BYTES = 32;
 /** The longest line that announces a length: a sign, ten digits and the end of the line. */
 const LINE_BYTES_MAX = 13;
 const LINE = /^[*$](0|[1-9][0-9]{0,9})\r\n$/;
+/** A word is a slice of the text around it, and keeps all of that alive. A usual packet is shorter than this. */
+const SHARED_TEXT_BYTES_MAX = 128 * 1024;
 const PING = "PING\r\n";
 
 /** Whether a connection that begins with these bytes is one of Redis' clients. */
@@ -75,9 +78,11 @@ export class Parser {
    */
   next(bytesMax: number): Request | undefined {
     const request = this.read(bytesMax);
-    // Otherwise a silent client would keep its last request in memory.
-    if (request === undefined && this.at > 0) {
-      this.text = this.text.slice(this.at);
+    // Otherwise a silent client would keep its last request in memory, and so would the words of later requests.
+    const isMostlyRead = this.at > SHARED_TEXT_BYTES_MAX && this.at > this.unreadBytes;
+    if (isMostlyRead || (request === undefined && this.at > 0)) {
+      const rest = this.text.slice(this.at);
+      this.text = isMostlyRead ? lastingCopy(rest) : rest;
       this.at = 0;
     }
     return request;

@@ -1,9 +1,11 @@
 /** The values that a store reads ahead or keeps are those that it would read, and they spare it reads. */
+
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { type TestContext, test } from "node:test";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import type { Write } from "../../../src/core/ports.js";
+import { KnownValues } from "../../../src/machine/storage/known-values.js";
 import { openStorage, type SqliteStorage } from "../../../src/machine/storage/storage.js";
 import { Table } from "../../../src/machine/storage/table.js";
 import { WriteTable } from "../../../src/machine/storage/write-table.js";
@@ -109,4 +111,23 @@ test("a table of writes behaves like a map, however far it grows", () => {
     assert.equal(table.get(text(other)), map.get(other));
   }
   assert.deepEqual(table.writes, [...map.values()]);
+});
+
+test("a popular value has memory of its own, and is forgotten when it becomes large", () => {
+  const known = new KnownValues();
+  const frame = Buffer.alloc(100_000, 1);
+  const key = frame.subarray(0, 100);
+  const keptBytes = () => known.popularOf(key)?.value?.buffer.byteLength;
+  const write = (bytes: number) => {
+    const group = new WriteTable();
+    group.put({ key, value: frame.subarray(0, bytes) });
+    known.onWritten(group);
+  };
+
+  known.onPopularRead(key, frame.subarray(0, 200));
+  assert.equal(keptBytes(), 200);
+  write(210);
+  assert.equal(keptBytes(), 210);
+  write(5000);
+  assert.equal(known.popularOf(key), undefined);
 });

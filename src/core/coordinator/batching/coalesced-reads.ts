@@ -10,12 +10,13 @@
  * read that began at most so many milliseconds ago, even if the key was written since.
  */
 
-import { bytesToMapKey } from "../../../util/bytes.js";
+import { bytesToMapKey, lastingCopy } from "../../../util/bytes.js";
 import { timeLeftMs } from "../../../util/request-time.js";
 import { TransientMap } from "../../../util/transient-map.js";
 import type { Hedge } from "../../config/cluster.js";
 import { hedgePolicyText } from "../../config/hedge-policy.js";
 import type { Limits } from "../../config/limits.js";
+import { bytesOfView } from "../../crdt/lattice.js";
 import type { Clock, Meter } from "../../ports.js";
 import { publicNameOf } from "../../ring/generations.js";
 import { type Allowance, SharedAllowance } from "../allowance.js";
@@ -47,9 +48,11 @@ interface SharedRead {
 interface Cached extends Pick<ReadRequest, "isInParts"> {
   readonly outcome: ReadOutcome;
   readonly askedMs: number;
+  readonly bytes: number;
 }
 
 const CACHED_KEYS_MAX = 256;
+const CACHED_BYTES_MAX = 16 * 1024 * 1024;
 
 export class CoalescedReads {
   /**
@@ -58,6 +61,7 @@ export class CoalescedReads {
    */
   private readonly shared = new TransientMap<string, SharedRead[]>();
   private readonly cached = new Map<string, Cached>();
+  private cachedBytes = 0;
 
   constructor(private readonly host: CoalescedReadsHost) {}
 
@@ -108,7 +112,7 @@ export class CoalescedReads {
     shared.running++;
     this.host.read(request, (outcome) => {
       shared.running--;
-      this.keep(name, request, { outcome, askedMs, isInParts: request.isInParts });
+      this.keep(name, request, outcome, askedMs);
       for (const done of sharers) done(outcome);
       if (shared.waiting.length > 0) this.startWaiting(name, shared);
       else if (shared.running === 0) this.forget(name, shared);
@@ -128,16 +132,34 @@ export class CoalescedReads {
     const cached = this.cached.get(name);
     if (cached === undefined || cached.isInParts !== request.isInParts) return undefined;
     if (this.host.clock.nowMs() - cached.askedMs <= hotKeyCacheMs) return cached.outcome;
-    this.cached.delete(name);
+    this.evict(name);
     return undefined;
   }
 
-  private keep(name: string, { bucket, key, level }: ReadRequest, cached: Cached): void {
+  private keep(
+    name: string,
+    { bucket, key, level, isInParts }: ReadRequest,
+    outcome: ReadOutcome,
+    askedMs: number,
+  ): void {
     const { hotKeys, limits } = this.host;
-    if (limits.hotKeyCacheMs === 0 || level !== "ONE" || !cached.outcome.ok) return;
+    if (limits.hotKeyCacheMs === 0 || level !== "ONE" || !outcome.ok) return;
     if (!hotKeys.isHot(keyNameOf(publicNameOf(bucket), key))) return;
-    if (this.cached.size >= CACHED_KEYS_MAX) this.cached.clear();
-    this.cached.set(name, cached);
+
+    const bytes = bytesOfView(outcome.view);
+    this.evict(name);
+    for (const oldest of this.cached.keys()) {
+      if (this.cached.size < CACHED_KEYS_MAX && this.cachedBytes + bytes <= CACHED_BYTES_MAX) break;
+      this.evict(oldest);
+    }
+    const contents = outcome.view.contents.map((content) => ({ ...content, value: lastingCopy(content.value) }));
+    this.cached.set(name, { outcome: { ...outcome, view: { ...outcome.view, contents } }, askedMs, isInParts, bytes });
+    this.cachedBytes += bytes;
+  }
+
+  private evict(name: string): void {
+    this.cachedBytes -= this.cached.get(name)?.bytes ?? 0;
+    this.cached.delete(name);
   }
 }
 

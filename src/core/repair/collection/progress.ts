@@ -2,7 +2,7 @@
  * How far tombstone collection has come on this store. It is one of the node's own records, so a restart loses nothing.
  */
 
-import { copyOf, Reader, Writer } from "../../../util/bytes.js";
+import { lastingCopy, Reader, Writer } from "../../../util/bytes.js";
 import type { Clock, Storage, Write } from "../../ports.js";
 import { ALL_RECORDS, ownKey, ownRecord, readOwnRecord } from "../../replica/storage-keys.js";
 
@@ -41,7 +41,7 @@ export class CollectionProgress {
       const reader = new Reader(bytes);
       this.basis = reader.text();
       this.generation = reader.u32();
-      this.walkedTo = copyOf(reader.long());
+      this.walkedTo = lastingCopy(reader.long());
       this.batchesMade = reader.u53();
       this.batchedRecords = reader.u53();
       this.growth = { sampledAtMs: reader.u53(), deadRecords: reader.u53(), sinceMs: reader.u53() };

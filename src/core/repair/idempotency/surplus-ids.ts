@@ -9,7 +9,7 @@
  * once.
  */
 
-import { bytesToMapKey, copyOf } from "../../../util/bytes.js";
+import { bytesToMapKey, lastingCopy } from "../../../util/bytes.js";
 import { countIds } from "../../crdt/idempotency/idempotency.js";
 import type { AnyLattice } from "../../crdt/registry.js";
 import { CLOCKS_DIFFER_MS } from "../../crdt/stamp.js";
@@ -61,8 +61,7 @@ export class SurplusIds {
     if (share < FIRST_LEADS_AT || (share < OTHERS_LEAD_AT && this.replicasOf(storageKey)[0] !== ring.self)) return;
     const key = bytesToMapKey(storageKey);
     if (this.timers.has(key) || this.timers.size >= RECORDS_MAX) return;
-    // The storage key may be a view of a large frame.
-    const copy = copyOf(storageKey);
+    const copy = lastingCopy(storageKey);
     const pause = () => this.after(key, PAUSE_MS, () => this.timers.delete(key));
     this.after(key, 0, () => this.forget(copy, pause));
   }

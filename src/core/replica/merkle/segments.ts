@@ -12,7 +12,7 @@
  * Segments are in memory only, and exist only for leaves that a sync has needed.
  */
 
-import { compareBytes } from "../../../util/bytes.js";
+import { compareBytes, lastingCopy } from "../../../util/bytes.js";
 import { countBefore } from "../../../util/sorted.js";
 import type { Limits } from "../../config/limits.js";
 import type { StoreEntry, World } from "../../ports.js";
@@ -121,7 +121,7 @@ export class Segments implements TreeWatcher {
     if (compareBytes(restFrom, endOf(leaf, index)) < 0) {
       const { sum } = leaf.segments[index] as Segment;
       for (const segment of segments) subtractSum(sum, segment.sum);
-      segments.push({ from: lasting(restFrom), sum });
+      segments.push({ from: lastingCopy(restFrom), sum });
     }
     const number = this.numberOf(leaf.stretch.placement, leaf.stretch.first);
     const countBefore = this.cutLeaves.has(number) ? leaf.segments.length : 0;
@@ -160,7 +160,7 @@ export class Segments implements TreeWatcher {
     const segments = [{ from, sum: sumOfRecords(records.slice(0, syncSegmentRows)) }];
     for (let first = syncSegmentRows; first < records.length; first += syncSegmentRows) {
       segments.push({
-        from: lasting(positionAfter((records[first - 1] as StoreEntry).key)),
+        from: lastingCopy(positionAfter((records[first - 1] as StoreEntry).key)),
         sum: sumOfRecords(records.slice(first, first + syncSegmentRows)),
       });
     }
@@ -232,8 +232,8 @@ export class Segments implements TreeWatcher {
 
   private uncut(stretch: Stretch): SegmentedLeaf {
     const { from, to } = this.leaves.boundsOf(stretch);
-    const segments = [{ from: lasting(from), sum: this.leaves.sumOf(stretch, EVERY_PARTITION) }];
-    return { stretch, to: lasting(to), segments, usedAtMs: 0 };
+    const segments = [{ from: lastingCopy(from), sum: this.leaves.sumOf(stretch, EVERY_PARTITION) }];
+    return { stretch, to: lastingCopy(to), segments, usedAtMs: 0 };
   }
 
   private numberOf(placement: number, leaf: number): number {
@@ -267,9 +267,4 @@ function indexesIn(leaf: SegmentedLeaf, { from, to }: Span): { first: number; en
 
 function endOf(leaf: SegmentedLeaf, index: number): Uint8Array {
   return leaf.segments[index + 1]?.from ?? leaf.to;
-}
-
-/** A copy of a position that has memory of its own. A small Buffer would keep its whole pool alive. */
-function lasting(position: Uint8Array): Uint8Array {
-  return new Uint8Array(position);
 }

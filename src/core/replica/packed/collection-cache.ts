@@ -13,7 +13,7 @@
  * - The *head* is the decided state on this node's disk without its value, and with the digest of that value.
  */
 
-import { asBuffer, bytesToMapKey, equalBytes } from "../../../util/bytes.js";
+import { asBuffer, bytesToMapKey, equalBytes, lastingCopy } from "../../../util/bytes.js";
 import { DIGEST_BYTES } from "../../../util/hash.js";
 import { KIB, MIB, MINUTE_MS } from "../../config/limit.js";
 import type { Content } from "../../crdt/lattice.js";
@@ -47,18 +47,17 @@ class CachedState {
   private knownDigest: Uint8Array | undefined;
 
   constructor(lattice: AnyLattice, bytes: Uint8Array, onKept: OnKept) {
-    // A view would keep its whole frame in memory.
-    this.value = StateInBytes.forCache(lattice, asBuffer(new Uint8Array(bytes)), onKept);
+    this.value = StateInBytes.forCache(lattice, asBuffer(lastingCopy(bytes)), onKept);
     this.memoryBytes = MEMORY_FACTOR * bytes.length;
   }
 
   takeDigestOf(record: Uint8Array): void {
-    this.knownDigest = new Uint8Array(digestOfRecord(record));
+    this.knownDigest = lastingCopy(digestOfRecord(record));
   }
 
   /** The digest of the record that has this state. `storageKey` is the state's own storage key. */
   digestIn(storageKey: Uint8Array): Uint8Array {
-    this.knownDigest ??= recordDigest(storageKey, this.value.bytes).slice();
+    this.knownDigest ??= lastingCopy(recordDigest(storageKey, this.value.bytes));
     return this.knownDigest;
   }
 }
@@ -144,8 +143,7 @@ export class CollectionCache implements TreeWatcher {
     if (!this.hasCacheableSize(content.value) || !isCollectionJson(content)) return void this.forget(storageKey);
 
     const name = bytesToMapKey(storageKey);
-    // A view would keep its whole frame in memory.
-    const bytes = new Uint8Array(content.value);
+    const bytes = lastingCopy(content.value);
     const value: CachedValue = {
       json: new IndexedJson(bytes, cached?.value?.json, (keptBytes) => this.onGrown(name, value, keptBytes)),
       digest: valueDigestOf(storageKey, bytes),
@@ -290,5 +288,5 @@ function memoryOf({ recent, durable, value, head }: CachedRecord): number {
 
 /** The digest by which a coordinator and an acceptor compare the value of an agreed cell. */
 export function valueDigestOf(storageKey: Uint8Array, value: Uint8Array): Uint8Array {
-  return recordDigest(storageKey, value).slice();
+  return lastingCopy(recordDigest(storageKey, value));
 }

@@ -1,7 +1,9 @@
 /**
  * CLIENT: the names and the state of the connections to this node.
  */
+
 import { isIPv6 } from "node:net";
+import { lastingCopy } from "../../../util/bytes.js";
 import { integer, SYNTAX } from "../arguments.js";
 import type { Args, SessionCommand } from "../command.js";
 import { OK, quoted, Refusal, type Reply, unsupported } from "../reply.js";
@@ -16,7 +18,7 @@ const REFUSED: ReadonlySet<string> = new Set(
 const NAME = /^[!-~]{0,1024}$/;
 
 export function checkedName(name: string): string {
-  if (NAME.test(name)) return name;
+  if (NAME.test(name)) return lastingCopy(name);
   throw new Refusal("ERR Client names cannot contain spaces, newlines or special characters.");
 }
 
@@ -73,8 +75,8 @@ function list(session: Session, args: readonly string[]): Reply {
 /** Notes the client's library. Clients send this by themselves while they connect, so nothing is refused. */
 function setInfo({ library }: Session, [attribute = "", value = ""]: readonly string[]): void {
   if (!NAME.test(value)) return;
-  if (attribute.toUpperCase() === "LIB-NAME") library.name = value;
-  if (attribute.toUpperCase() === "LIB-VER") library.version = value;
+  if (attribute.toUpperCase() === "LIB-NAME") library.name = lastingCopy(value);
+  if (attribute.toUpperCase() === "LIB-VER") library.version = lastingCopy(value);
 }
 
 function client(session: Session, [subcommand, ...args]: Args): Reply {

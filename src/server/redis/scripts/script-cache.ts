@@ -2,7 +2,9 @@
  * The sources of the scripts that this node has seen, by their SHA-1. When the cache is full, the least recently used are
  * forgotten. Clients then get NOSCRIPT and send the source again, as they do after a restart of Redis.
  */
+
 import type { Limits } from "../../../core/config/limits.js";
+import { lastingCopy } from "../../../util/bytes.js";
 
 /** About what an entry takes beside its source. */
 const ENTRY_BYTES = 200;
@@ -29,8 +31,7 @@ export class ScriptCache {
       if (this.bytes <= this.limits.scriptCacheBytesMax) break;
       this.delete(oldest);
     }
-    // The source is copied, because a slice of a string keeps the client's whole packet in memory.
-    this.sources.set(sha, Buffer.from(source, "latin1").toString("latin1"));
+    this.sources.set(sha, lastingCopy(source));
   }
 
   delete(sha: string): void {

@@ -137,6 +137,28 @@ describe("the cache of hot keys", () => {
     assert.equal(fixture.asked.length, 501);
   });
 
+  test("keeps copies of at most 16 MiB of values, and drops the oldest", () => {
+    const fixture = new Fixture({ hotKeyCacheMs: 1000 });
+    const value = new Uint8Array(8 * 1024 * 1024).subarray(0, 6 * 1024 * 1024);
+    const found = { ...FOUND, view: { contents: [{ contentType: "a/b", value }], context: EMPTY_CONTEXT } };
+    const requests = ["a", "b", "c"].map((key) => ({ ...ONE, key: utf8(key) }));
+    for (const request of requests) {
+      for (let read = 0; read < 500; read++) {
+        fixture.read(request);
+        fixture.asked.at(-1)?.respond(found);
+      }
+    }
+
+    const cachedBytes = requests.map((request) => {
+      let bytes: number | undefined;
+      fixture.reads.read(request, (outcome) => {
+        if (outcome.ok) bytes = outcome.view.contents[0]?.value.buffer.byteLength;
+      });
+      return bytes;
+    });
+    assert.deepEqual(cachedBytes, [undefined, value.length, value.length]);
+  });
+
   test("answers no read at other levels, and none of other keys", () => {
     const fixture = heated(1000);
     fixture.read(QUORUM);
