@@ -125,7 +125,8 @@ function loadsOfHttp(url: string): Load[] {
 /** Each command shares its packet with a long one. Some connections stay in a state that keeps words of their commands. */
 async function loadsOfRedis(connect: () => Promise<RawClient>): Promise<Load[]> {
   const [writer, merger, scripter] = [await connect(), await connect(), await connect()];
-  const subscriber = await connect();
+  const [watcher, subscriber, doomed] = [await connect(), await connect(), await connect()];
+  await doomed.ask("MULTI");
   const ask = async (client: RawClient, ...commands: string[][]) => {
     const replies = await client.pipeline([...commands, ["PING", FILLER]]);
     assert.deepEqual(
@@ -141,6 +142,7 @@ async function loadsOfRedis(connect: () => Promise<RawClient>): Promise<Load[]> 
       const [sha] = await ask(scripter, ["SCRIPT", "LOAD", `return "${key}"`]);
       await ask(scripter, ["EVALSHA", String(sha), "0"]);
     },
+    (key) => ask(watcher, ["WATCH", `${key} watched`]),
     (key) => ask(subscriber, ["SUBSCRIBE", key], ["PSUBSCRIBE", `${key}*`]),
     async (key) =>
       ask(
@@ -148,6 +150,11 @@ async function loadsOfRedis(connect: () => Promise<RawClient>): Promise<Load[]> 
         ["CLIENT", "SETNAME", key.replaceAll(" ", "-")],
         ["CLIENT", "SETINFO", "LIB-NAME", "a-library-with-a-long-name"],
       ),
+    (key) =>
+      doomed.pipeline([
+        ["SET", key, "value"],
+        ["UNKNOWN", FILLER],
+      ]),
     // This client falls silent in a command that follows a very long one.
     async () => {
       const client = await connect();

@@ -8,7 +8,7 @@ import { Problem } from "../../api/problem.js";
 import { parseQuery } from "../../api/query.js";
 import type { BucketConfig } from "../../core/config/cluster.js";
 import type { Limits } from "../../core/config/limits.js";
-import { lastingCopy } from "../../util/bytes.js";
+import { asBuffer, lastingCopy } from "../../util/bytes.js";
 
 type Parsed = Readonly<KeyQuery> | Problem;
 
@@ -35,7 +35,7 @@ export function rememberingParser(
       lastLimits = limits;
     }
     const parsed = parseQuery(operation, text, bucket, limits);
-    if (!(parsed instanceof Problem) && parsed.sort !== undefined) parsed.sort = lastingCopy(parsed.sort);
+    if (!(parsed instanceof Problem) && parsed.sort !== undefined) parsed.sort = asBuffer(lastingCopy(parsed.sort));
     remembered.getOrInsertComputed(bucket, () => new Map()).set(text, parsed);
     count++;
     return parsed;

@@ -6,10 +6,11 @@
  */
 
 import { BEFORE_EXACT, EXACT_LINE } from "../../core/config/cluster.js";
+import { lastingCopy } from "../../util/bytes.js";
 import { TOO_LARGE } from "./atomic-changes.js";
-import { type CommandCall, type CommandStep, DECIDES, type Plan } from "./command.js";
+import { type Args, type CommandCall, type CommandStep, DECIDES, type Plan } from "./command.js";
 import { memoryOfPlan } from "./input-budget.js";
-import type { Target } from "./keyspace.js";
+import { lastingTarget, type Target } from "./keyspace.js";
 import { ATOMIC_KEYS_MAX } from "./node-requests.js";
 import { alreadyEncoded, asRefusal, encodeReply, itemsIn, MANY_ITEMS, Refusal, unsupported } from "./reply.js";
 import type { Session } from "./session.js";
@@ -84,8 +85,13 @@ export class Transaction {
   }
 
   /** Queues a call, or throws a refusal. */
-  add(call: CommandCall): void {
+  add(given: CommandCall): void {
     const { keyspace, edge } = this.session.node;
+    // Words keep their packets alive. Those count with the queued commands, unless refused ones lie between them.
+    const call =
+      this.refusal === undefined
+        ? given
+        : { ...given, args: given.args.map((word) => lastingCopy(word)) as unknown as Args };
     const { command, name, args } = call;
     if (this.isDropped) return this.skip(call);
     if ("run" in command && command.inMulti !== "queued") {
@@ -122,7 +128,7 @@ export class Transaction {
   private addStep(step: CommandStep, name: string): void {
     const { key, use } = step;
     const { session, db } = this;
-    const target = session.target(db, key, use, name);
+    const target = lastingTarget(session.target(db, key, use, name));
     this.steps.push(step);
     this.targets.push(target);
     this.ids.add(target.id);

@@ -4,7 +4,7 @@
 
 import { keysOf, TOO_LARGE, type Watched } from "../atomic-changes.js";
 import { type Args, type CommandCall, type Commands, joinReplies, type Lane, laneOf } from "../command.js";
-import type { Target } from "../keyspace.js";
+import { lastingTarget, type Target } from "../keyspace.js";
 import { ATOMIC_KEYS_MAX } from "../node-requests.js";
 import { asRefusal, NO_ARRAY, OK, Refusal, type Reply, replyLimiter } from "../reply.js";
 import type { Session } from "../session.js";
@@ -33,8 +33,12 @@ async function watch(session: Session, keys: Args): Promise<Reply> {
   const all = keysOf({ targets, watched: earlier });
   if (all.length > 1 && !keyspace.isExact) throw ONE_KEY;
   if (all.length > ATOMIC_KEYS_MAX) throw TOO_LARGE;
-  const watchedOf = async (target: Target): Promise<Watched> =>
-    earlier.find((each) => each.target.id === target.id) ?? { target, version: await queue.versionOf(target) };
+  const watchedOf = async (target: Target): Promise<Watched> => {
+    const known = earlier.find((each) => each.target.id === target.id);
+    if (known !== undefined) return known;
+    const version = await queue.versionOf(target);
+    return { target: lastingTarget(target), version };
+  };
   session.watch = await Promise.all(all.map(watchedOf));
   return OK;
 }
