@@ -36,7 +36,7 @@ import {
   entryChangesOf,
   type ValueChange,
 } from "./entry-changes.js";
-import { allowedCost, costOfEntry, entriesThatFit, mayCompare, TERM_COST } from "./entry-costs.js";
+import { allowedCost, costOfEntry, entriesThatFit, LIGHT_COST_MAX, mayCompare, TERM_COST } from "./entry-costs.js";
 import type { Term, Value } from "./term-set.js";
 import { jsonFor, termLength } from "./terms.js";
 import { elementsOf, type NoTuple } from "./tuples.js";
@@ -231,8 +231,12 @@ export class IndexEntries implements Deriver {
   }
 
   /** How many more entries the disk lets the pending commits change. */
-  private get entriesLeft(): number {
+  get entriesLeft(): number {
     return entriesThatFit(this.deps.world.storage.spareBytes?.()) - this.pendingEntries;
+  }
+
+  get hasPendingEntries(): boolean {
+    return this.pendingEntries > 0;
   }
 
   private addPending(entries: number, cost: number): void {
@@ -320,6 +324,17 @@ export class IndexEntries implements Deriver {
     const indexes = this.onArraysOf(bucket);
     if (indexes.length === 0) return 0;
     return elementsIn(indexes, valuesIn(this.deps.latticeOf(bucket), indexes, state)) * costOfEntry(storageKey.length);
+  }
+
+  /** The entries of a record's state that are in its own commit on any disk: all but those of long arrays. */
+  lightEntriesOf(storageKey: Uint8Array, state: Uint8Array): number {
+    const bucket = isStorageKey(storageKey) ? bucketIn(storageKey) : undefined;
+    if (bucket === undefined || !this.concerns(bucket)) return 0;
+    const indexes = this.indexesOf(bucket);
+    const values = valuesIn(this.deps.latticeOf(bucket), indexes, state);
+    const elements = elementsIn(indexes, values);
+    const isLight = elements * costOfEntry(storageKey.length) <= LIGHT_COST_MAX;
+    return values.length * indexes.filter((index) => !index.isOnArray).length + (isLight ? elements : 0);
   }
 
   /** The values in the other record of an agreed cell, or undefined if it cannot be read. */

@@ -4,6 +4,7 @@
 
 import type { DynamoCore } from "../dynamo-core.js";
 import { Backlog } from "./backlog.js";
+import { DiskGate } from "./disk-gate.js";
 import type { FindDeps } from "./find.js";
 import { IndexEntries } from "./index-entries.js";
 import { IndexPages } from "./index-pages.js";
@@ -13,6 +14,7 @@ import { WriteCosts } from "./write-costs.js";
 export interface IndexDeps {
   readonly upkeep: IndexUpkeep;
   readonly backlog: Backlog;
+  readonly diskGate: DiskGate;
   readonly writeCosts: WriteCosts;
   readonly pages: IndexPages;
   readonly finds: FindDeps;
@@ -68,5 +70,13 @@ export function openIndexes(core: DynamoCore): IndexDeps {
     hasAllAccepted: () => acceptorStatus.isAdmitted && network.peers.isConfirmed,
     onDamaged: (index) => void upkeep.doubt(index),
   });
-  return { upkeep, backlog, writeCosts, pages, finds: { ...coordinators.lists, ring, indexEntries, lostData } };
+  const diskGate = new DiskGate(core.turn, indexEntries);
+  return {
+    upkeep,
+    backlog,
+    diskGate,
+    writeCosts,
+    pages,
+    finds: { ...coordinators.lists, ring, indexEntries, lostData },
+  };
 }

@@ -6,7 +6,7 @@ import { weightOf } from "../../../src/core/coordinator/slicing.js";
 import type { Put } from "../../../src/core/crdt/operation.js";
 import { BACKLOG_NUMBER, Backlog } from "../../../src/core/indexes/backlog.js";
 import { pressureOf } from "../../../src/core/indexes/entry-costs.js";
-import { keyAt } from "../../../src/core/indexes/index-entries.js";
+import { keyAt, PLACE_OFFSET } from "../../../src/core/indexes/index-entries.js";
 import { WriteCosts } from "../../../src/core/indexes/write-costs.js";
 import type { Storage } from "../../../src/core/ports.js";
 import { RequestWeights } from "../../../src/core/queue/request-weights.js";
@@ -132,6 +132,22 @@ for (const [kind, settings] of Object.entries(KINDS)) {
   });
 }
 
+test("a value that is replaced while its entries are written leaves none of them, also after a crash", () => {
+  for (const crashes of [false, true]) {
+    const cluster = withTightDisks(new IndexedCluster({ nodes: 1 }).build(["ids[]"]));
+    cluster.put("a", group(1000));
+    cluster.runUntil(() => cluster.entriesAt("n1").length > 10);
+    cluster.put("a", group(1000, 5000));
+    assert.ok(cluster.entriesAt("n1").length < 1000);
+    if (crashes) {
+      cluster.crash("n1");
+      cluster.start("n1");
+    }
+    assert.deepEqual([groupsOf(cluster, 0), groupsOf(cluster, 5999)], [[], ["a"]]);
+    cluster.awaitRightEntries();
+  }
+});
+
 /** Records may be written, but the disk has no room for a run of entries, so that the backlog stays. */
 const NO_ROOM_FOR_ENTRIES = { spareBytes: () => 0, claimRoom: (bytes: number) => bytes < 700 };
 const ROOM = { claimRoom: () => true };
@@ -192,6 +208,28 @@ for (const fields of [["ids[]"], ["team"]]) {
     assert.equal(cluster.meter("n1").sum("murmur_scrub_found_total"), 0);
   });
 }
+
+test("a nearly full disk takes few indexed values at once, and the others after them", () => {
+  for (const isAgreed of [false, true]) {
+    const cluster = new IndexedCluster({ nodes: 1 }, { isAgreed }).build(["team"]).build(["ids[]"], "byId");
+    const storage = withTightDisks(cluster).storage("n1");
+    const commit = storage.commit.bind(storage);
+    let [pending, most] = [0, 0];
+    storage.commit = (batch, onDone) => {
+      const entries = batch.filter(({ key }) => key[0] === SPACE.indexes && key.length > PLACE_OFFSET).length;
+      pending += entries;
+      most = Math.max(most, pending);
+      commit(batch, (error) => {
+        pending -= entries;
+        onDone(error);
+      });
+    };
+    const writes = Array.from({ length: 40 }, (_, n) => putOf(`k${n}`, group(7)));
+    assert.ok(cluster.batch("n1", { reads: [], writes }).writes.every(({ ok }) => ok));
+    assert.ok(most <= 64, `${most} entries`);
+    assert.equal(cluster.keys().length, 40);
+  }
+});
 
 test("a backlog that fills up delays its writers, and a full one refuses only long arrays", (context) => {
   const none = { records: 0, entries: 0, bytes: 0 };

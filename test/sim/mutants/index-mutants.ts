@@ -136,7 +136,7 @@ export const DIRECTED_INDEX_MUTANTS: readonly DirectedMutant[] = [
     name: "backlog-forgets-begun-values",
     defect: "the entries of a value stay for good if it is replaced while they are written",
     edits: [{ file: BACKLOG, find: " && known?.isBegun === false", replace: "" }],
-    killedBy: [LONG_ARRAYS, "in the middle of its backlog: register"],
+    killedBy: [LONG_ARRAYS, "while its entries are written"],
   },
   {
     name: "backlog-ends-with-its-process",
@@ -149,6 +149,12 @@ export const DIRECTED_INDEX_MUTANTS: readonly DirectedMutant[] = [
     defect: "deletes remove all their entries in their own commit, however little room the disk has",
     edits: [{ file: ENTRIES, find: "removed.length > this.entriesLeft", replace: "false" }],
     killedBy: [LONG_ARRAYS, "all entries go: team"],
+  },
+  {
+    name: "entries-take-the-reserve",
+    defect: "a nearly full disk takes any number of indexed values at once",
+    edits: [{ file: "core/indexes/disk-gate.js", find: "this.entriesMax >= AMPLE_ENTRIES", replace: "true" }],
+    killedBy: [LONG_ARRAYS, "takes few indexed values at once"],
   },
   {
     name: "index-outlives-incarnation",
