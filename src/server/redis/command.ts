@@ -108,6 +108,8 @@ export interface KeyCommand {
   readonly arity: number;
   /** Set if no other command of the connection may be under way at the same time. */
   readonly lane?: "alone";
+  /** Set if the command only reads, and takes any number of keys. */
+  readonly readsKeys?: boolean;
   plan(args: Args, name: string): Plan;
 }
 
@@ -136,9 +138,9 @@ export type Commands = Readonly<Record<string, Command>>;
 /**
  * Lanes decide which commands of one connection are under way together. Commands of the same lane are, except in the
  * lane `alone`. So a message is published after the writes that were sent before it. A command of the lane `any` does
- * not wait for the other lanes.
+ * not wait for the other lanes. `large-reads` is for the reads of large-reads.ts, which no queue of a key keeps in order.
  */
-export type Lane = "keys" | "messages" | "alone" | "any";
+export type Lane = "keys" | "large-reads" | "messages" | "alone" | "any";
 
 /** A request whose command is known. */
 export interface CommandCall {
@@ -149,6 +151,8 @@ export interface CommandCall {
   /** The database of the command's keys. After MULTI it is the database of the last SELECT that was queued. */
   readonly db: number;
   readonly bytes: number;
+  /** Whether the command may be a read of more exact keys than a usual transaction has. */
+  readonly mayBeLargeRead?: boolean;
   /** Undefined for a command that has not come by itself, as from a script. */
   readonly times?: CommandTimes;
   /** The keys of the command, once they are found. The log of slow requests shows them. */
@@ -163,10 +167,11 @@ export const LISTINGS: ReadonlySet<string> = new Set(["SCAN", "KEYS", "DBSIZE", 
 /** The most keys of one command that are under way at once. */
 export const STEPS_MAX = 256;
 
-export function laneOf({ command, args }: CommandCall): Lane {
+export function laneOf({ command, args, mayBeLargeRead }: CommandCall): Lane {
+  if (!("plan" in command)) return command.lane ?? "any";
   // Later commands would overtake the keys that have not begun.
-  if ("plan" in command) return args.length > STEPS_MAX ? "alone" : (command.lane ?? "keys");
-  return command.lane ?? "any";
+  if (args.length > STEPS_MAX) return "alone";
+  return mayBeLargeRead ? "large-reads" : (command.lane ?? "keys");
 }
 
 /**
@@ -234,5 +239,6 @@ export function reading(arity: number, read: (draft: Draft, args: Args) => Reply
 
 /** A command whose arguments are all keys. */
 export function onEachKey(use: KeyUse, work: StepWork, join: NonNullable<Plan["join"]>): KeyCommand {
-  return { arity: -2, plan: (keys) => ({ steps: keys.map((key) => ({ key, use, work })), join }) };
+  const plan = (keys: Args): Plan => ({ steps: keys.map((key) => ({ key, use, work })), join });
+  return { arity: -2, readsKeys: !use.writes, plan };
 }

@@ -3,8 +3,8 @@
  */
 import { TRANSACTION_KEYS_MAX } from "../../core/agreement/transactions/transaction-api.js";
 import { type AtomicChange, keysOf, mayWrite } from "./atomic-changes.js";
-import { type CommandCall, joinReplies, laneOf, OVERWRITES, type Plan, STEPS_MAX } from "./command.js";
-import type { Target } from "./keyspace.js";
+import { type Args, type Command, type CommandCall, joinReplies, OVERWRITES, type Plan, STEPS_MAX } from "./command.js";
+import type { Keyspace, Target } from "./keyspace.js";
 import { LargeRead } from "./large-reads.js";
 import { isQuorum, type Levels, levelBeforeWrite } from "./levels.js";
 import { ATOMIC_KEYS_MAX } from "./node-requests.js";
@@ -17,7 +17,7 @@ export async function performOnSeveral(session: Session, plan: Plan, call: Comma
     return session.perform(plan, call);
   const change: AtomicChange = { steps: plan.steps, targets: session.targetsOf(plan, call), watched: [] };
   const isAgreed = change.targets.every(({ kind }) => kind === "agreed");
-  if (isAgreed && !plan.isAtomic && isLargeRead(session, change, call)) {
+  if (isAgreed && isLargeRead(session, change, call)) {
     const { node, account } = session;
     const read = new LargeRead(node, plan.steps, change.targets, account);
     return joinReplies(plan, await node.queue.countKeys(Math.min(plan.steps.length, STEPS_MAX), read.run()));
@@ -28,9 +28,23 @@ export async function performOnSeveral(session: Session, plan: Plan, call: Comma
   return plan.isAtomic ? stepByStep(session, plan, change.targets, call) : session.perform(plan, call);
 }
 
+/** Whether a command may be a large read, as far as that can be told before it is planned. */
+export function namesManyExactKeys(keyspace: Keyspace, db: number, command: Command, args: Args): boolean {
+  if (args.length <= TRANSACTION_KEYS_MAX || !("plan" in command && command.readsKeys)) return false;
+  // Such a command runs alone anyway, and its keys may become exact while it waits for that.
+  if (args.length > STEPS_MAX) return true;
+  try {
+    // The first argument may be the number of keys.
+    return keyspace.isAgreed(db, args[1]);
+  } catch (thrown) {
+    // The command meets this refusal again when it runs, after its token has been checked.
+    if (thrown instanceof Refusal) return true;
+    throw thrown;
+  }
+}
+
 function isLargeRead(session: Session, change: AtomicChange, call: CommandCall): boolean {
-  // In the usual lane, only the queues of the keys keep the order of a connection.
-  if (mayWrite(change) || laneOf(call) === "keys") return false;
+  if (!call.mayBeLargeRead) return false;
   return keysOf(change).length > TRANSACTION_KEYS_MAX && readsAtQuorum(session, change, call);
 }
 

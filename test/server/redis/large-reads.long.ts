@@ -25,21 +25,35 @@ test("large reads of exact keys", async (context) => {
   context.after(() => cluster.stop());
   const clients = await Promise.all(cluster.urls.map((url) => RawClient.to(Number(new URL(url).port))));
   const [reader, writer] = clients as [RawClient, RawClient];
-  const readsOfReader = async () => {
+  /** The keys that the reader's node has read, and its snapshots, each of which is timed as a batch. */
+  const countsOfReader = async () => {
     const metrics = await (await fetch(`${cluster.urls[0]}/metrics`)).text();
-    return metrics.matchAll(/^murmur_reads_total\{.*\} (\d+)/gm).reduce((sum, [, count]) => sum + Number(count), 0);
+    const sumOf = (lines: RegExp) => metrics.matchAll(lines).reduce((sum, [, count]) => sum + Number(count), 0);
+    return {
+      reads: sumOf(/^murmur_reads_total\{.*\} (\d+)/gm),
+      snapshots: sumOf(/^murmur_request_seconds_count\{operation="batch"\} (\d+)/gm),
+    };
   };
 
+  await context.test("a read of 100 keys is a snapshot, and so is a larger one in a MULTI", async () => {
+    await reader.expect([["EXISTS", ...names("few", 100)], 0]);
+    assert.deepEqual((await reader.pipeline(["MULTI", ["EXISTS", ...names("few", 300)], "EXEC"])).at(-1), [0]);
+    assert.deepEqual(await countsOfReader(), { reads: 400, snapshots: 2 });
+  });
+
   for (const count of [101, 1000, 1001]) {
-    await context.test(`beside SETs, an MGET reads each of ${count} keys once, and no SET fails`, async () => {
-      const keys = names(`single${count}`, count);
-      const set = (number: number) => writer.expect([`SET ${keys[(number * 37) % count]} new`, "+OK"]);
-      const before = await readsOfReader();
-      await beside(set, async () => {
-        for (let round = 0; round < 3; round++) await reader.expect([["MGET", ...keys], /^(new|,)*$/]);
-      });
-      assert.equal((await readsOfReader()) - before, 3 * count);
-    });
+    await context.test(
+      `beside SETs, an MGET reads each of ${count} keys once without a snapshot, and no SET fails`,
+      async () => {
+        const keys = names(`single${count}`, count);
+        const set = (number: number) => writer.expect([`SET ${keys[(number * 37) % count]} new`, "+OK"]);
+        const before = await countsOfReader();
+        await beside(set, async () => {
+          for (let round = 0; round < 3; round++) await reader.expect([["MGET", ...keys], /^(new|,)*$/]);
+        });
+        assert.deepEqual(await countsOfReader(), { reads: before.reads + 3 * count, snapshots: before.snapshots });
+      },
+    );
 
     await context.test(`an MGET of ${count} keys shows no half of an MSET that INCRs have followed`, async () => {
       const keys = names(`pair${count}`, count);

@@ -158,6 +158,7 @@ function countedKeys(
  */
 const counted = (operation: Operation, takesSorted: boolean, known: readonly string[]): KeyCommand => ({
   arity: -3,
+  readsKeys: true,
   plan(args, name) {
     const { keys, weights, aggregate, hasScores, limit } = countedKeys(args, name, takesSorted, known);
     const join = joinOf({ operation, weights, aggregate }, (scores) => {

@@ -6,6 +6,7 @@ import { contextOf } from "../../../../src/core/crdt/agreement/agreed.js";
 import type { Message } from "../../../../src/core/rpc/messages.js";
 import { type UntornEnd, UntornReader } from "../../../../src/sim/agreed/untorn-reader.js";
 import type { SimClusterOptions } from "../../../../src/sim/sim-cluster.js";
+import { topologiesOfChange } from "../../../sim/topologies.js";
 import { keyOf, kindOf, putOf, TransactionCluster, textIn } from "./transaction-cluster.js";
 
 const KEYS = ["a", "b", "c", "d"];
@@ -111,6 +112,24 @@ for (const [name, follow] of Object.entries(FOLLOWERS)) {
     }
   });
 }
+
+test("a read shows a whole transaction although its keys have moved to other replicas since", () => {
+  const members = ["n4", "n5", "n6"];
+  const cluster = clusterOf({ nodes: 6, spares: 3, partitions: 1 });
+  const meanwhile = afterFirstKey(() => {
+    setAll(cluster, ["a", "b"], "both");
+    cluster.run(100);
+    put(cluster, "b", "single");
+    for (const topology of topologiesOfChange(cluster.config, cluster.topology, { members })) {
+      if (topology.phase === "read-new")
+        cluster.runUntil(() => members.every((node) => cluster.member(node).progress().unreadyNew === 0));
+      cluster.follow(topology);
+      cluster.run(200);
+    }
+    for (const node of ["n1", "n2", "n3"]) cluster.crash(node);
+  });
+  assert.deepEqual(readUntorn(cluster, { at: "n4", keys: ["a", "b"], meanwhile }).values, ["both", "single"]);
+});
 
 test("a read shows a whole transaction that has deleted its keys", () => {
   for (const keys of PAIRS) {
