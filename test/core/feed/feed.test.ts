@@ -290,3 +290,21 @@ test("trimming keeps up with bulk writes", () => {
   const records = recordsOf(cluster, "n1");
   assert.ok(records < 6 * writes.length, `${records} records`);
 });
+
+test("a write that wakes many readers begins their rounds over several turns, and each gets it", () => {
+  const cluster = new FeedCluster({ nodes: 1 });
+  const readers = Array.from({ length: 100 }, () => new Follower(cluster));
+  const pages = readers.map((reader) => reader.begin({ waitMs: 5000 }).outcomes);
+  cluster.run(50);
+  const counts = new Set<number>();
+  cluster
+    .member("n1")
+    .write(
+      { bucket: BUCKET, key: utf8("k"), op: put("v"), context: EMPTY_CONTEXT, level: "QUORUM", timeoutMs: 1000 },
+      () => {},
+    );
+  cluster.runUntil(() => counts.add(pages.flat().length).has(readers.length));
+  assert.ok(counts.size > 10, `the pages came in ${counts.size} steps`);
+  for (const [index, reader] of readers.entries())
+    assert.deepEqual(reader.take(pages[index]?.[0] as ChangesPage), ["k=v"]);
+});
