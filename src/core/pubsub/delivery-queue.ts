@@ -36,6 +36,10 @@ export class DeliveryQueue<Message> {
     if (this.waiting.length === 1) this.work();
   }
 
+  get isPaused(): boolean {
+    return this.waiting.length > 0;
+  }
+
   countSteps(steps: number): void {
     this.steps += steps;
   }

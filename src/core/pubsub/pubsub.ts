@@ -51,7 +51,7 @@ export interface PublishOutcome {
  */
 export type PubSubApi = Pick<
   PubSub,
-  "publish" | "count" | "countReceivers" | "sendToInbox" | "keepInbox" | "subscribe" | "topics"
+  "publish" | "count" | "countReceivers" | "sendToInbox" | "keepInbox" | "subscribe" | "topics" | "isBehind"
 >;
 
 interface PubSubDeps {
@@ -129,6 +129,11 @@ export class PubSub {
       this.deps.turn.world.meter.count("murmur_published_total", undefined, messages.length);
       this.broadcast(messages, false, done);
     });
+  }
+
+  /** Whether messages wait for their delivery at this node. */
+  get isBehind(): boolean {
+    return this.deliveries.isPaused;
   }
 
   /** Sends a message to an inbox, at whichever node that is. `done` is called exactly once. */

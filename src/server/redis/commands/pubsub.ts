@@ -27,11 +27,18 @@ export function checkMessage(message: string, bytesMax: number): void {
 }
 
 function publish(session: Session, [name, message]: Args): Promise<Reply> {
-  const { node, limits } = session.node.edge;
+  const { node, limits, pacedRequests } = session.node.edge;
   const channel = allowedChannel(session, "write", name);
   checkMessage(message, limits.valueBytesMax);
   const messages = [{ channel, bytes: bytesOfText(message) }];
-  return new Promise((resolve) => node.pubsub.publish(messages, ({ receivers }) => resolve(receivers[0] ?? 0)));
+  const waiting = Number(node.pubsub.isBehind);
+  pacedRequests.publishes += waiting;
+  return new Promise((resolve) =>
+    node.pubsub.publish(messages, ({ receivers }) => {
+      pacedRequests.publishes -= waiting;
+      resolve(receivers[0] ?? 0);
+    }),
+  );
 }
 
 function listen(session: Session, kind: TopicKind, name: string, text: string): (() => void) | undefined {
