@@ -7,6 +7,7 @@ import {
   entryOf,
   hasValues,
   INDEX,
+  indexedFieldOf,
   kindOf,
   newSettings,
   type Settings,
@@ -51,7 +52,7 @@ function creations(name: string, declaration: Declaration): Order[] {
   const settings = { ...traitsOf(kind).settings, replication: replication?.toString(), ttl };
   const [indexOverHttp, , indexByCommand] = indexCreations(name) as [Order, Order, Order];
   return [
-    (doors) => doors.client("createBucket", (db) => db.createBucket(name, entryOf(declaration))),
+    (doors) => doors.client("createBucket", (db) => db.createBucket(name, entryOf(name, declaration))),
     async (doors) => {
       const answer = await doors.http("POST /v1/buckets", { query: { name, ...settings, feed: hasFeed || undefined } });
       return hasIndex ? indexOverHttp(doors) : answer;
@@ -145,10 +146,11 @@ export async function index(operator: Operator): Promise<void> {
 }
 
 function indexCreations(name: string): Order[] {
+  const field = indexedFieldOf(name);
   return [
-    (doors) => doors.http(`PUT ${INDEX_PATH}`, { path: [name, INDEX], query: { fields: "tag" } }),
-    (doors) => doors.client("createIndex", (db) => db.createIndex(name, INDEX, ["tag"], { wait: false })),
-    (doors) => doors.command("index create", [name, INDEX, "tag", "--no-wait"]),
+    (doors) => doors.http(`PUT ${INDEX_PATH}`, { path: [name, INDEX], query: { fields: field } }),
+    (doors) => doors.client("createIndex", (db) => db.createIndex(name, INDEX, [field], { wait: false })),
+    (doors) => doors.command("index create", [name, INDEX, field, "--no-wait"]),
   ];
 }
 

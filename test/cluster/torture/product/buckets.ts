@@ -112,9 +112,19 @@ export function drawDeclaration(random: Random, kind = drawKind(random)): Declar
   return { kind, replication, ttl, hasFeed: happens(random, 0.5), hasIndex: hasValues(kind) && happens(random, 0.5) };
 }
 
+/** These buckets have their indexes on an array. */
+const ON_ARRAYS = ["notes", "ledger", "items"];
+
+export function indexedFieldOf(name: string): string {
+  return ON_ARRAYS.includes(name) ? "tags[]" : "tag";
+}
+
 /** A declaration in the words of the cluster file, which the client's `createBucket` takes too. */
-export function entryOf({ kind, replication, ttl, hasFeed, hasIndex }: Declaration) {
-  const features = { ...(hasFeed && { feed: true }), ...(hasIndex && { indexes: { [INDEX]: ["tag"] } }) };
+export function entryOf(name: string, { kind, replication, ttl, hasFeed, hasIndex }: Declaration) {
+  const features = {
+    ...(hasFeed && { feed: true }),
+    ...(hasIndex && { indexes: { [INDEX]: [indexedFieldOf(name)] } }),
+  };
   return {
     ...traitsOf(kind).settings,
     ...(replication && { replication }),
@@ -125,7 +135,9 @@ export function entryOf({ kind, replication, ttl, hasFeed, hasIndex }: Declarati
 
 /** The part of the cluster file that is about buckets. A rule of Redis must not name a declared bucket of another type. */
 export function fileSettingsOf(buckets: readonly Bucket[]): object {
-  const entries = buckets.flatMap(({ name, settings: { declared } }) => (declared ? [[name, entryOf(declared)]] : []));
+  const entries = buckets.flatMap(({ name, settings: { declared } }) =>
+    declared ? [[name, entryOf(name, declared)]] : [],
+  );
   const fitting = buckets.filter(({ settings: { declared } }) => !declared || traitsOf(declared.kind).redisShapes);
   const rules = fitting.map(({ name }) => ({ keys: `${name}:*`, bucket: name }));
   // A new bucket can only have a replication that the cluster uses already.

@@ -67,9 +67,10 @@ export function letterOf(keyOrSlot: string): string {
   return keyOrSlot.charAt(keyOrSlot.indexOf(":") + 1);
 }
 
-/** The value of a write. The index has its tag. */
-export function documentOf(id: number): { readonly id: number; readonly tag: string } {
-  return { id, tag: id % 2 === 0 ? "even" : "odd" };
+/** The value of a write. The index has its tag, from one of the two fields. */
+export function documentOf(id: number): { readonly id: number; readonly tag: string; readonly tags: string[] } {
+  const tag = id % 2 === 0 ? "even" : "odd";
+  return { id, tag, tags: [tag] };
 }
 
 /** Of siblings the last one counts, which no acknowledged write can have replaced. */

@@ -32,6 +32,8 @@ const ADDED_ELEMENTS = 40;
 /** Large values go to the first keys and cells, which the other workloads use most. */
 const LARGE_PLACES = 3;
 const VALUE_BYTES = { least: 70_000, most: 300_000 };
+/** An index on so many elements writes their entries after the record, through its backlog. */
+const FURTHER_TAGS = 4000;
 const PAGE_ENTRIES = 1000;
 const ROWS = 2;
 const SHARED_CELLS = ["a", "b", "c", "d"];
@@ -118,6 +120,7 @@ function putLargeValue(burst: Burst): Promise<unknown> {
   const { key, sort } = placesIn(bucket)[below(random, LARGE_PLACES)] as Place;
   const filling = "x".repeat(between(random, VALUE_BYTES.least, VALUE_BYTES.most));
   const value = { ...documentOf(site.nextId()), filling };
+  for (let index = 0; index < FURTHER_TAGS; index++) value.tags.push(`${value.id}-${index}`);
   const sent = doors.client("put", (db) => db.bucket(bucket.name).put(key, value, { sort, consistency: CONSISTENCY }));
   return write(burst, [{ scope: slotOf(key, sort), value: value.id }], sent);
 }
