@@ -14,7 +14,7 @@
  * former state cannot be kept, the walk over the index finds its entries (index-walk.ts).
  */
 
-import { bytesToMapKey, equalBytes, Reader, Writer } from "../../util/bytes.js";
+import { bytesToMapKey, equalBytes, lastingCopy, Reader, Writer } from "../../util/bytes.js";
 import { MIB } from "../config/limit.js";
 import type { Clock, Storage, Write } from "../ports.js";
 import { unlessDamaged, unlessUnusable } from "../replica/damage.js";
@@ -68,7 +68,7 @@ export class BacklogItem {
 
   constructor(readonly storageKey: Uint8Array) {
     this.bucket = bucketIn(storageKey);
-    this.key = keyAt(BACKLOG_NUMBER, storageKey);
+    this.key = lastingCopy(keyAt(BACKLOG_NUMBER, storageKey));
   }
 }
 
@@ -102,7 +102,7 @@ export class Backlog {
       if (stored.length === 0) return damaged;
       for (const { key, value } of stored) {
         const item = unlessUnusable(() => itemIn(key, value), undefined);
-        if (item === undefined) damaged.push(Uint8Array.from(key));
+        if (item === undefined) damaged.push(lastingCopy(key));
         else this.resize(this.itemFor(key.subarray(PLACE_OFFSET)), item.entries, item.bytes);
         from = positionAfter(key);
       }
@@ -278,10 +278,7 @@ export class Backlog {
   }
 
   private itemFor(storageKey: Uint8Array): BacklogItem {
-    return this.items.getOrInsertComputed(
-      bytesToMapKey(storageKey),
-      () => new BacklogItem(Uint8Array.from(storageKey)),
-    );
+    return this.items.getOrInsertComputed(bytesToMapKey(storageKey), () => new BacklogItem(lastingCopy(storageKey)));
   }
 }
 

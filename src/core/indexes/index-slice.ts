@@ -10,7 +10,7 @@
  * view, which the writes will follow.
  */
 
-import { bytesToMapKey, compareBytes, equalBytes, wordAt } from "../../util/bytes.js";
+import { bytesToMapKey, compareBytes, equalBytes, lastingCopy, wordAt } from "../../util/bytes.js";
 import { INDEX_ELEMENTS_MAX } from "../config/index-definition.js";
 import { MIB } from "../config/limit.js";
 import { type Read, StorageDamage, type Write } from "../ports.js";
@@ -272,7 +272,7 @@ export class IndexSlice {
       if (noTupleReason(this.index.parsedFields, json) === undefined) counts.indexed++;
       else {
         counts.unindexed++;
-        counts.example ??= Uint8Array.from(storageKey);
+        counts.example ??= lastingCopy(storageKey);
       }
     }
   }

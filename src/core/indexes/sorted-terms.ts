@@ -3,7 +3,7 @@
  * query finds its first match in each at once.
  */
 
-import { compareBytes } from "../../util/bytes.js";
+import { compareBytes, lastingCopy } from "../../util/bytes.js";
 import { lowerBound } from "../../util/sorted.js";
 import type { IndexField } from "../config/index-definition.js";
 import { joinedTerm, type SharedParts, type TermSet } from "./term-set.js";
@@ -39,7 +39,7 @@ export class SortedTerms {
         ends[at] = end;
       }
       const packed = Buffer.alloc(end, sorted.join(""), "latin1");
-      this.groups.push({ shared: shared.map((part) => part && Uint8Array.from(part)), elements: packed, ends });
+      this.groups.push({ shared: shared.map((part) => part && lastingCopy(part)), elements: packed, ends });
     }
   }
 
