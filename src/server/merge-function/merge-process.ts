@@ -12,7 +12,7 @@ import type { ThreadListener } from "../../machine/system/threads.js";
 import type { StartedCode } from "../../machine/system/user-code-thread.js";
 import { leaveDeletedDirectory } from "../../machine/system/working-directory.js";
 import { messageOf } from "../../util/text.js";
-import { isProcessMessage, type MergeProcessOptions, type MergeReply, type ProcessMessage } from "./messages.js";
+import { isProcessMessage, type MergeProcessOptions, type ProcessMessage, type TimedReply } from "./messages.js";
 
 const PROCESS_URL = new URL("./process.js", import.meta.url);
 const FILES = [PROCESS_URL, new URL("./worker.js", import.meta.url)].map((url) => new LateFile(url));
@@ -20,7 +20,7 @@ const FILES = [PROCESS_URL, new URL("./worker.js", import.meta.url)].map((url) =
 /** Never throws. If the process cannot start, `onEnd` is called soon after. */
 export function startMergeProcess(
   options: MergeProcessOptions,
-  listener: ThreadListener<MergeReply>,
+  listener: ThreadListener<TimedReply>,
 ): StartedCode | undefined {
   let isOver = false;
   const onEnd = (reason: string): void => {

@@ -22,8 +22,17 @@ export type MergeReply =
   | { readonly kind: "merged"; readonly content: Content }
   | { readonly kind: "failed"; readonly sentence: string };
 
+/** A request, and for how long the function may work on it. */
+export interface TimedRequest {
+  readonly request: MergeRequest;
+  readonly msMax: number;
+}
+
+/** The function's reply, or the process's word that there was none in time. */
+export type TimedReply = MergeReply | { readonly kind: "late" };
+
 /** A process that ends itself says why. */
-export type ProcessMessage = MergeReply | { readonly kind: "ended"; readonly reason: string };
+export type ProcessMessage = TimedReply | { readonly kind: "ended"; readonly reason: string };
 
 export const isMergeReply: IsOwn = hasTag("kind", ["ready", "merged", "failed"]);
-export const isProcessMessage: IsOwn = hasTag("kind", ["ready", "merged", "failed", "ended"]);
+export const isProcessMessage: IsOwn = hasTag("kind", ["ready", "merged", "failed", "late", "ended"]);

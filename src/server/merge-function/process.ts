@@ -1,12 +1,15 @@
 /**
  * The process of a merge function: see merge-process.ts. The function runs in a thread (worker.ts), so that this thread
  * can always end the process: when it takes too much memory, and when the node is gone.
+ *
+ * The function's time is measured here. Large siblings need many passes of the node's event loop to get through the pipe,
+ * so a busy node would take its own delay for that of the function.
  */
 import { Worker } from "node:worker_threads";
 import { onOwnMessage } from "../../machine/system/own-messages.js";
 import "../../machine/system/process-guards.js";
 import { messageOf } from "../../util/text.js";
-import { isMergeReply, type MergeProcessOptions, type ProcessMessage } from "./messages.js";
+import { isMergeReply, type MergeProcessOptions, type ProcessMessage, type TimedRequest } from "./messages.js";
 
 const MIB = 1024 * 1024;
 /**
@@ -25,6 +28,10 @@ const bytesMax = HEAP_FACTOR * heapBytesMax + OTHER_BYTES;
 function end(): void {
   // An exit would wait for the thread, which may be in a long call of V8.
   process.kill(process.pid, "SIGKILL");
+}
+
+function send(message: ProcessMessage): void {
+  process.send?.(message, (error: Error | null) => error && end());
 }
 
 function endFor(reason: string): void {
@@ -59,12 +66,18 @@ worker.on("exit", () => endFor("its thread ended"));
 
 setInterval(checkMemory, IDLE_CHECK_MS);
 let busyChecks = setInterval(checkMemory, BUSY_CHECK_MS);
-process.on("message", (request) => {
+let deadline: NodeJS.Timeout | undefined;
+process.on("message", ({ request, msMax }: TimedRequest) => {
   busyChecks = setInterval(checkMemory, BUSY_CHECK_MS);
   worker.postMessage(request);
+  // If only this thread has stood still, the reply is there already, and is read before the immediate.
+  const timer = setTimeout(() => setImmediate(() => deadline === timer && send({ kind: "late" })), msMax);
+  deadline = timer;
 });
 onOwnMessage(worker, isMergeReply, (reply: ProcessMessage) => {
   clearInterval(busyChecks);
+  clearTimeout(deadline);
+  deadline = undefined;
   checkMemory();
-  process.send?.(reply, (error: Error | null) => error && end());
+  send(reply);
 });

@@ -13,7 +13,7 @@ import type { Log, Meter } from "../../core/ports.js";
 import { UserCodeThread } from "../../machine/system/user-code-thread.js";
 import { backoffBoundMs } from "../../util/backoff.js";
 import { startMergeProcess } from "./merge-process.js";
-import type { MergeReply, MergeRequest } from "./messages.js";
+import type { MergeRequest, TimedReply, TimedRequest } from "./messages.js";
 
 interface MergerHost {
   readonly limits: Pick<Limits, "mergeMsMax" | "mergesPendingMax" | "mergeHeapBytesMax" | "valueBytesMax">;
@@ -33,6 +33,8 @@ interface MergeCall {
 type Result = "merged" | "failed" | "timeout" | "busy";
 
 const START_MS_MAX = 10_000;
+/** The process holds the function to `mergeMsMax`. If it is silent for so much longer, it stands still itself. */
+const SILENCE_MS_MAX = 5000;
 const BACKOFF = { backoffMs: 100, backoffMsMax: 10_000 };
 const WARNING_INTERVAL_MS = 10_000;
 
@@ -44,7 +46,7 @@ const WARNING_INTERVAL_MS = 10_000;
  * thread for each read.
  */
 class Merger {
-  private readonly thread = new UserCodeThread<MergeRequest, MergeReply>(
+  private readonly thread = new UserCodeThread<TimedRequest, TimedReply>(
     (listener) =>
       startMergeProcess(
         { url: pathToFileURL(this.file).href, heapBytesMax: this.host.limits.mergeHeapBytesMax },
@@ -102,7 +104,12 @@ class Merger {
     this.thread.expectMessage(START_MS_MAX, `loading it took longer than ${START_MS_MAX / 1000} s`);
   }
 
-  private onMessage(message: MergeReply): void {
+  private onMessage(message: TimedReply): void {
+    if (message.kind === "late") {
+      const { mergeMsMax } = this.host.limits;
+      const reason = `no answer in ${mergeMsMax} ms (mergeMsMax); its thread is ended`;
+      return this.onBroken("timeout", `${this.file}: ${reason}`);
+    }
     const [call] = this.takeRunning();
     if (call === undefined) {
       if (message.kind === "failed") return this.onBroken("failed", message.sentence);
@@ -131,8 +138,8 @@ class Merger {
     clearTimeout(call.timer);
     this.running = call;
     const { mergeMsMax } = this.host.limits;
-    this.thread.expectMessage(mergeMsMax, `no answer in ${mergeMsMax} ms (mergeMsMax); its thread is ended`);
-    this.thread.post(call.order);
+    this.thread.expectMessage(mergeMsMax + SILENCE_MS_MAX, "its process does not respond, and is ended");
+    this.thread.post({ request: call.order, msMax: mergeMsMax });
   }
 
   /** Ends a call that has waited too long in the queue. */

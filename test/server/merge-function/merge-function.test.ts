@@ -230,6 +230,16 @@ test("a function that takes too much time or memory is ended and started again, 
   assert.equal(await opened.merge(TWO), undefined);
 });
 
+test("the time that a busy node takes to hand over large siblings does not count as the function's", async (context) => {
+  const mergeMsMax = 1000;
+  const opened = await open("quick.js", "export default ([first]) => first", { mergeMsMax });
+  context.after(() => opened.close());
+  const sibling = { contentType: "application/octet-stream", value: new Uint8Array(1_000_000) };
+  const merging = opened.merge([sibling, sibling]);
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, mergeMsMax + 1);
+  assert.equal((await merging)?.value.length, sibling.value.length, opened.warnings.join());
+});
+
 test("the queue is limited, and calls that wait when the node stops get no merged value", async () => {
   const never = "export default () => new Promise(() => {});";
   const opened = await open("never.js", never, { ...PATIENT, mergesPendingMax: 2 });
