@@ -48,6 +48,11 @@ export class SubscriberOutput implements BufferedOutput {
     this.backPressure.add(this);
   }
 
+  end(): void {
+    this.writes.flush();
+    this.response.end();
+  }
+
   writeShared(shared: SharedMessage): void {
     const { length } = shared.bytes;
     const holder: MessageHolder = {

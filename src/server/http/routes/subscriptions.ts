@@ -167,7 +167,7 @@ class Stream {
   end({ code, detail }: Problem): void {
     const isRead = this.output.unreadBytes === 0;
     this.send("bye", { code, detail });
-    if (isRead) this.response.end();
+    if (isRead) this.output.end();
     else this.response.destroy();
   }
 
