@@ -152,7 +152,10 @@ export class CoalescedReads {
       if (this.cached.size < CACHED_KEYS_MAX && this.cachedBytes + bytes <= CACHED_BYTES_MAX) break;
       this.evict(oldest);
     }
-    const contents = outcome.view.contents.map((content) => ({ ...content, value: lastingCopy(content.value) }));
+    // To copy the content of a large map would decode its fields, which take many times its bytes (lazy-fields.ts).
+    const contents = outcome.view.contents.map((content) =>
+      "fields" in content ? content : { ...content, value: lastingCopy(content.value) },
+    );
     this.cached.set(name, { outcome: { ...outcome, view: { ...outcome.view, contents } }, askedMs, isInParts, bytes });
     this.cachedBytes += bytes;
   }
