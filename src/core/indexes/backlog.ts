@@ -10,12 +10,16 @@
  * So each record has all its entries, or an item. A query looks at both, and misses nothing, also after a crash.
  *
  * The backlog is bounded. While it fills up, the writers of its records get their responses later and later. When it is
- * full, writes with long arrays are refused for the time being. A delete neither waits nor needs disk space: where its
- * former state cannot be kept, the walk over the index finds its entries (index-walk.ts).
+ * full, they wait until it has room again, and the node begins no further request with a long array. As a replica it
+ * refuses those only a good deal later, because they may have been applied elsewhere, and so are not simply sent again.
+ *
+ * A delete neither waits nor needs disk space: where its former state cannot be kept, the walk over the index finds its
+ * entries (index-walk.ts).
  */
 
 import { bytesToMapKey, equalBytes, lastingCopy, Reader, Writer } from "../../util/bytes.js";
 import { MIB } from "../config/limit.js";
+import type { Content } from "../crdt/lattice.js";
 import type { Clock, Storage, Write } from "../ports.js";
 import { unlessDamaged, unlessUnusable } from "../replica/damage.js";
 import { bucketIn, ownRecord, positionAfter, stateOfRecord } from "../replica/storage-keys.js";
@@ -29,6 +33,9 @@ export const BACKLOG_NUMBER = 0;
 
 /** The delay of a response when the backlog is nearly full. */
 const DELAY_MS_MAX = 1000;
+const ROOM_POLL_MS = 50;
+/** From this pressure on, a replica refuses long arrays. Below it there is room for the writes that have begun. */
+const OVERFULL_PRESSURE = 1.5;
 /** The most bytes of former states in one item. */
 const FORMER_BYTES_MAX = 16 * MIB;
 /** What a query may spend on the sorting of terms in one turn (entry-costs.ts). */
@@ -40,7 +47,7 @@ const storedItem = struct({ entries: u53, bytes: u53, former: list(bytes) });
 export interface BacklogDeps {
   readonly storage: Pick<Storage, "latest" | "scan" | "claimRoom">;
   readonly clock: Pick<Clock, "after">;
-  readonly indexEntries: Pick<IndexEntries, "statesOf" | "valuesInStates" | "costOfArrays">;
+  readonly indexEntries: Pick<IndexEntries, "statesOf" | "valuesInStates" | "costOfArrays" | "costOfNewArrays">;
   /** Some entries of a bucket that no value has are left to its walks. Returns the writes that remember this. */
   readonly onLeftToWalks: (bucket: string) => readonly Write[];
   /** Returns the writes that must be committed with an item of this bucket. */
@@ -119,7 +126,12 @@ export class Backlog {
 
   /** How long the response to a write waits if that has added to the backlog. */
   get delayMs(): number {
-    return this.isEmpty || this.lacksRoom ? 0 : this.pressure * DELAY_MS_MAX;
+    return this.isEmpty || this.lacksRoom ? 0 : Math.min(1, this.pressure) * DELAY_MS_MAX;
+  }
+
+  /** Whether this node must begin no request with a heavy value. */
+  get isFull(): boolean {
+    return !this.isEmpty && !this.lacksRoom && this.pressure >= 1;
   }
 
   itemOf(storageKey: Uint8Array): BacklogItem | undefined {
@@ -132,18 +144,27 @@ export class Backlog {
     return item !== undefined && this.deps.storage.latest(item.key) !== undefined;
   }
 
+  /** Whether the arrays of a value may add to the backlog. */
+  isHeavy(storageKey: Uint8Array, content: Content): boolean {
+    return this.deps.indexEntries.costOfArrays(storageKey, [content]) > LIGHT_COST_MAX;
+  }
+
   /** Whether the backlog is too full for the write of this state. */
   refuses(storageKey: Uint8Array, state: Uint8Array): boolean {
-    if (this.isEmpty || this.lacksRoom || this.pressure < 1) return false;
-    // A transaction whose locks have been taken must be able to end.
-    if (this.itemOf(storageKey) !== undefined) return false;
-    return this.deps.indexEntries.costOfArrays(storageKey, state) > LIGHT_COST_MAX;
+    if (!this.isFull || this.pressure < OVERFULL_PRESSURE || this.itemOf(storageKey) !== undefined) return false;
+    return this.deps.indexEntries.costOfNewArrays(storageKey, state) > LIGHT_COST_MAX;
   }
 
   /** Calls `respond` for a write that is durable: at once, or later if it has added to a backlog that fills up. */
   pace(storageKey: Uint8Array, respond: () => void): void {
     const delayMs = this.itemOf(storageKey)?.hasAdditions ? this.delayMs : 0;
-    if (delayMs > 0) this.deps.clock.after(delayMs, respond);
+    if (delayMs > 0) this.deps.clock.after(delayMs, () => this.awaitRoom(respond));
+    else respond();
+  }
+
+  /** A fixed delay alone would not stop a writer whose requests bring more entries than the job writes in that time. */
+  private awaitRoom(respond: () => void): void {
+    if (this.isFull) this.deps.clock.after(ROOM_POLL_MS, () => this.awaitRoom(respond));
     else respond();
   }
 

@@ -54,8 +54,8 @@ const BACKLOG_MAX: BacklogSize = { records: 4096, entries: 8_000_000, bytes: 128
 /** Writers are slowed down from this share of the largest backlog on. */
 const UNPRESSED_SHARE = 1 / 3;
 
-/** The pressure is 0 while a backlog slows nobody down, and reaches 1 when that is full. */
+/** The pressure is 0 while a backlog slows nobody down, reaches 1 when that is full, and may rise further. */
 export function pressureOf({ records, entries, bytes }: BacklogSize): number {
   const share = Math.max(records / BACKLOG_MAX.records, entries / BACKLOG_MAX.entries, bytes / BACKLOG_MAX.bytes);
-  return Math.max(0, Math.min(1, (share - UNPRESSED_SHARE) / (1 - UNPRESSED_SHARE)));
+  return Math.max(0, (share - UNPRESSED_SHARE) / (1 - UNPRESSED_SHARE));
 }

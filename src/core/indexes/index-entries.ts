@@ -10,13 +10,14 @@
  * because a client may have been told that this one is written.
  */
 
-import { MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
+import { equalBytes, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import { DIGEST_BYTES } from "../../util/hash.js";
 import { type Features, type Index, NO_FEATURES } from "../config/bucket-features.js";
 import { type IndexField, isOnArray, parseFields } from "../config/index-definition.js";
 import { type Agreed, agreed } from "../crdt/agreement/agreed.js";
 import { isInherited } from "../crdt/agreement/converted.js";
 import { waitingContentOf } from "../crdt/agreement/slot.js";
+import type { Content } from "../crdt/lattice.js";
 import { register } from "../crdt/register.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import { siblings } from "../crdt/siblings.js";
@@ -318,12 +319,26 @@ export class IndexEntries implements Deriver {
     return states.flatMap((state) => valuesIn(this.deps.latticeOf(index.bucket), [index], state));
   }
 
-  /** The least that the entries of the arrays in a record's state cost. */
-  costOfArrays(storageKey: Uint8Array, state: Uint8Array): number {
-    const bucket = bucketIn(storageKey);
-    const indexes = this.onArraysOf(bucket);
+  /** The least that the entries of the arrays in these values of a record cost. */
+  costOfArrays(storageKey: Uint8Array, contents: readonly Content[]): number {
+    const indexes = this.onArraysOf(bucketIn(storageKey));
     if (indexes.length === 0) return 0;
-    return elementsIn(indexes, valuesIn(this.deps.latticeOf(bucket), indexes, state)) * costOfEntry(storageKey.length);
+    const values = contents.map((content) => ({ json: jsonFor(indexes, content) }));
+    return elementsIn(indexes, values) * costOfEntry(storageKey.length);
+  }
+
+  /**
+   * The same for the values that a state brings. Each step of consensus repeats the value that an agreed key has: a lock,
+   * the end of a transaction, and at times a read. So that value does not count.
+   */
+  costOfNewArrays(storageKey: Uint8Array, state: Uint8Array): number {
+    const bucket = bucketIn(storageKey);
+    if (this.onArraysOf(bucket).length === 0) return 0;
+    const contentsOf = (each: Uint8Array) => contentsIn(this.deps.latticeOf(bucket), each);
+    const states = this.isAgreed(bucket) ? unlessDamaged(() => this.statesOf(storageKey, "latest"), []) : [];
+    const present = states.flatMap(contentsOf);
+    const isNew = ({ value }: Content) => !present.some((other) => equalBytes(other.value, value));
+    return this.costOfArrays(storageKey, contentsOf(state).filter(isNew));
   }
 
   /** The entries of a record's state that are in its own commit on any disk: all but those of long arrays. */
@@ -364,21 +379,32 @@ export class IndexEntries implements Deriver {
   }
 }
 
-/** All values of an encoded state, also the expired ones: the entries must not depend on a clock. */
+/** The values of an encoded state, parsed for these indexes. */
 function valuesIn(lattice: AnyLattice, indexes: readonly KeptIndex[], state: Uint8Array | undefined): readonly Value[] {
-  if (state === undefined || !INDEXED_TAGS.includes(lattice.tag)) return NONE;
+  if (state === undefined) return NONE;
+  return contentsIn(lattice, state).map((content) => ({
+    json: jsonFor(indexes, content),
+    bytes: content.value.length,
+    expiresAtMs: content.expiresAtMs ?? Number.POSITIVE_INFINITY,
+  }));
+}
+
+/**
+ * All values of an encoded state, each with the expiry of its entries. The expired ones are among them, because the entries
+ * must not depend on a clock.
+ */
+function contentsIn(lattice: AnyLattice, state: Uint8Array): readonly Content[] {
+  if (!INDEXED_TAGS.includes(lattice.tag)) return NONE;
   try {
     const decoded = lattice.decode(state);
     const { contents } = lattice.view(decoded, Number.NEGATIVE_INFINITY);
-    // A value that waits in a lock may be committed already. The query's read of the key tells.
-    const waiting = lattice.tag === agreed.tag ? waitingContentOf((decoded as Agreed).slot) : undefined;
+    if (lattice.tag !== agreed.tag) return contents;
+    // The entry of an agreed value stays until the replicas have agreed on its expiry, which deletes the value.
     // The entries of a plain record keep the expiry with which they were written before the conversion.
-    const isAgreed = lattice.tag === agreed.tag && !isInherited(decoded);
-    return (waiting === undefined ? contents : [...contents, waiting]).map((content) => {
-      // The entry of an agreed value stays until the replicas have agreed on its expiry, which deletes the value.
-      const expiresAtMs = (isAgreed ? undefined : content.expiresAtMs) ?? Number.POSITIVE_INFINITY;
-      return { json: jsonFor(indexes, content), bytes: content.value.length, expiresAtMs };
-    });
+    const held = isInherited(decoded) ? contents : contents.map(({ contentType, value }) => ({ contentType, value }));
+    // A value that waits in a lock may be committed already. The query's read of the key tells.
+    const waiting = waitingContentOf((decoded as Agreed).slot);
+    return waiting === undefined ? held : [...held, waiting];
   } catch (error) {
     if (!(error instanceof MalformedBytes)) throw error;
     return NONE;
@@ -386,7 +412,7 @@ function valuesIn(lattice: AnyLattice, indexes: readonly KeptIndex[], state: Uin
 }
 
 /** How many elements these values have in the arrays of these indexes. None has more terms than that. */
-export function elementsIn(indexes: readonly KeptIndex[], values: readonly Value[]): number {
+export function elementsIn(indexes: readonly KeptIndex[], values: readonly Pick<Value, "json">[]): number {
   let elements = 0;
   for (const { parsedFields } of indexes)
     for (const { json } of values) elements += elementsOf(parsedFields, json).length;

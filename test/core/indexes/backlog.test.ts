@@ -1,6 +1,6 @@
 /** Values with more entries than a commit takes: their backlog, queries meanwhile, crashes, and full disks. */
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
 import type { BucketConfig } from "../../../src/core/config/cluster.js";
 import { weightOf } from "../../../src/core/coordinator/slicing.js";
 import type { Put } from "../../../src/core/crdt/operation.js";
@@ -234,7 +234,7 @@ test("a nearly full disk takes few indexed values at once, and the others after 
 test("a backlog that fills up delays its writers, and a full one refuses only long arrays", (context) => {
   const none = { records: 0, entries: 0, bytes: 0 };
   const pressures = [2_400_000, 8_000_000].map((entries) => pressureOf({ ...none, entries }));
-  assert.deepEqual([...pressures, pressureOf({ ...none, records: 5000 })], [0, 1, 1]);
+  assert.deepEqual([...pressures, pressureOf({ ...none, records: 4096 })], [0, 1, 1]);
 
   for (const settings of Object.values(KINDS)) {
     const cluster = withTightDisks(new IndexedCluster({ nodes: 1 }, settings).build(["ids[]"]));
@@ -257,6 +257,74 @@ test("a backlog that fills up delays its writers, and a full one refuses only lo
     isEmpty.mock.restore();
     cluster.awaitRightEntries();
   }
+});
+
+/** Makes the backlogs of all nodes seem to have a pressure, until the returned function is called. */
+function press(context: TestContext, pressure: number): () => void {
+  const mocks = [
+    context.mock.getter(Backlog.prototype, "pressure", () => pressure),
+    context.mock.getter(Backlog.prototype, "isEmpty", () => false),
+  ];
+  return () => {
+    for (const { mock } of mocks) mock.restore();
+  };
+}
+
+test("a full backlog refuses long arrays so that clients send them again, and other requests go on", (context) => {
+  for (const settings of Object.values(KINDS)) {
+    const cluster = new IndexedCluster({}, settings).build(["ids[]"]);
+    const relieve = press(context, 1);
+    const long = Array.from({ length: 20 }, (_, n) => putOf(`k${n}`, group(100)));
+    const outcomes = long.map((write) => cluster.write("n1", write));
+    assert.deepEqual(cluster.keys(), []);
+
+    cluster.put("short", group(3));
+    const { writes } = cluster.batch("n1", { reads: [], writes: [putOf("short", group(2)), ...long] });
+    for (const outcome of [...outcomes, ...writes]) {
+      assert.ok(!outcome.ok);
+      assert.deepEqual([outcome.failure.kind, outcome.failure.mayHaveApplied], ["overloaded", false]);
+    }
+    relieve();
+  }
+});
+
+test("a write that has filled it waits until the backlog has room", (context) => {
+  const cluster = withTightDisks(new IndexedCluster({ nodes: 1 }).build(["ids[]"]));
+  const outcomes: boolean[] = [];
+  const relieveDelay = press(context, 0.5);
+  cluster.member("n1").write({ ...putOf("a", group(100)), timeoutMs: 10_000 }, ({ ok }) => outcomes.push(ok));
+  cluster.run(100);
+  relieveDelay();
+
+  const relieve = press(context, 1.2);
+  cluster.run(5000);
+  assert.equal(outcomes.length, 0);
+  relieve();
+  cluster.run(100);
+  assert.deepEqual(outcomes, [true]);
+});
+
+test("replicas with an overfull backlog refuse new long arrays, but let transactions end and delete", (context) => {
+  const cluster = new IndexedCluster({}, { isAgreed: true }).build(["ids[]"]);
+  const transact = (keys: readonly string[], json: unknown) => {
+    const writes = keys.map((key) => putOf(key, json)).map((each) => ({ ...each, op: each.op as Put }));
+    return cluster.outcomeOf<{ ok: boolean }>((done) =>
+      cluster.member("n1").transact({ writes, checks: [], timeoutMs: 2000 }, done),
+    ).ok;
+  };
+  // The locks of a transaction are released after its response.
+  assert.ok(transact(["a", "b", "c", "d"], group(100)));
+  press(context, 2);
+  assert.deepEqual(groupsOf(cluster, 99), ["a", "b", "c", "d"]);
+
+  assert.ok(transact(["a", "b"], undefined));
+  assert.ok(transact(["c", "d"], group(3)));
+  assert.deepEqual([groupsOf(cluster, 0), groupsOf(cluster, 99)], [["c", "d"], []]);
+  assert.ok(!transact(["e", "f"], group(100)));
+
+  // The coordinator's own backlog may have room.
+  context.mock.method(Backlog.prototype, "isHeavy", () => false);
+  assert.ok(!cluster.write("n1", putOf("g", group(100))).ok);
 });
 
 test("puts and deletes weigh as much as their entries, once their bucket has had a heavy write", () => {

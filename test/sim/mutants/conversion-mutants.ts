@@ -118,7 +118,7 @@ export const CONVERSION_MUTANTS: readonly DirectedMutant[] = [
   mutant(
     "with-old-index-expiry",
     "an index entry keeps the expiry of a plain value that was replaced",
-    ["core/indexes/index-entries.js", " && !isInherited(decoded)", ""],
+    ["core/indexes/index-entries.js", "isInherited(decoded) ?", "false ?"],
     "an index finds",
   ),
   mutant(

@@ -51,8 +51,8 @@ export const EXPIRY_MUTANTS: readonly DirectedMutant[] = [
     edits: [
       {
         file: "core/indexes/index-entries.js",
-        find: "? undefined : content.expiresAtMs",
-        replace: "? content.expiresAtMs : content.expiresAtMs",
+        find: "isInherited(decoded) ?",
+        replace: "true ?",
       },
     ],
     killedBy: [CLUSTERS, "has no expiry"],

@@ -157,6 +157,24 @@ export const DIRECTED_INDEX_MUTANTS: readonly DirectedMutant[] = [
     killedBy: [LONG_ARRAYS, "takes few indexed values at once"],
   },
   {
+    name: "full-backlog-lets-writes-begin",
+    defect: "a node with a full backlog leaves the refusal of long arrays to the replicas",
+    edits: [{ file: "core/node/client-requests.js", find: "!backlog.isFull", replace: "true" }],
+    killedBy: [LONG_ARRAYS, "so that clients send them again"],
+  },
+  {
+    name: "full-backlog-lets-writers-go-on",
+    defect: "a writer gets its response while the backlog is still full",
+    edits: [{ file: BACKLOG, find: "if (this.isFull)", replace: "if (false)" }],
+    killedBy: [LONG_ARRAYS, "waits until the backlog has room"],
+  },
+  {
+    name: "backlog-keeps-keys-locked",
+    defect: "a replica with an overfull backlog refuses the value that an agreed key has already",
+    edits: [{ file: ENTRIES, find: ".filter(isNew)", replace: "" }],
+    killedBy: [LONG_ARRAYS, "let transactions end"],
+  },
+  {
     name: "index-outlives-incarnation",
     defect: "an index stays built when its store may have lost entries",
     edits: [{ file: WALK, find: "stored?.actor === hybridClock.actor &&", replace: "stored !== undefined &&" }],
