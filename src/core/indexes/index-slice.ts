@@ -10,7 +10,8 @@
  * view, which the writes will follow.
  */
 
-import { bytesToMapKey, compareBytes, equalBytes, lastingCopy, wordAt } from "../../util/bytes.js";
+import { bytesToMapKey, compareBytes, equalBytes, lastingCopy, NO_BYTES, wordAt } from "../../util/bytes.js";
+import { DIGEST_BYTES } from "../../util/hash.js";
 import { INDEX_ELEMENTS_MAX } from "../config/index-definition.js";
 import { MIB } from "../config/limit.js";
 import { type Read, StorageDamage, type Write } from "../ports.js";
@@ -58,6 +59,8 @@ const SLICE_RECORDS_MAX = 256;
 const SLICE_ENTRIES_MAX = 2048;
 /** A record whose missing entries cost more than this is left to the backlog, and a slice ends when its writes do. */
 const SLICE_COST_MAX = MIB / 2;
+/** To read a byte without parsing it costs far less than to write it. */
+const READ_BYTE_COST = 1 / 16;
 /** To compare a record with more terms would take too long for one step. Only a check does so. */
 const COMPARED_TERMS_MAX = 2 * INDEX_ELEMENTS_MAX;
 /** A slice that a busy node has shortened has only so many entries for each record of its size. */
@@ -101,6 +104,8 @@ export class IndexSlice {
   private readonly additionsMax: number;
   private additions = 0;
   private readonly entriesMax: number;
+  /** No record changes while a slice is compared. */
+  private readonly digests = new Map<string, string>();
   private readonly scan: Exclude<Read, Uint8Array>;
   /** Only a slice of the records has it. */
   private readonly walk: BucketWalk | undefined;
@@ -204,24 +209,47 @@ export class IndexSlice {
 
   /** Returns the bytes of the values that it has read. */
   private dropIfSurplus(key: Uint8Array): number {
-    const { indexEntries, storage, backlog } = this.deps;
     const storageKey = storageKeyOfPlace(this.index, key.subarray(PLACE_OFFSET));
     const term = key.subarray(PLACE_OFFSET, key.length - (storageKey?.length ?? 0));
     if (storageKey !== undefined && this.known.vouchesFor(storageKey, term)) return 0;
     try {
-      const { stored, accepted } = storageKey === undefined ? NO_VALUES : indexEntries.valuesOf(storageKey);
+      // A replaced array may have left thousands of entries, for each of which the new one must not be parsed again.
+      const digests = storageKey && this.known.digestsOf(storageKey);
+      if (storageKey !== undefined && digests !== undefined && digests === this.digestsOf(storageKey)) {
+        this.drop(key, storageKey);
+        return 0;
+      }
+
+      const { stored, accepted } = storageKey === undefined ? NO_VALUES : this.deps.indexEntries.valuesOf(storageKey);
       const values = [...stored, ...accepted];
       const needed = this.termsOf(values);
-      if (storageKey !== undefined) this.known.note(storageKey, needed);
-      if (!needed.has(term) && storage.latest(key) !== undefined) {
-        this.writes.push({ key, value: undefined });
-        if (storageKey === undefined || backlog.itemOf(storageKey) === undefined) this.wrong++;
-      }
+      if (storageKey !== undefined) this.known.note(storageKey, needed, () => this.digestsOf(storageKey));
+      if (!needed.has(term)) this.drop(key, storageKey);
       return values.reduce((sum, { bytes }) => sum + bytes, 0);
     } catch (error) {
       this.onUnreadable(storageKey, error);
       return 0;
     }
+  }
+
+  private drop(key: Uint8Array, storageKey: Uint8Array | undefined): void {
+    const { storage, backlog } = this.deps;
+    if (storage.latest(key) === undefined) return;
+    this.writes.push({ key, value: undefined });
+    if (storageKey === undefined || backlog.itemOf(storageKey) === undefined) this.wrong++;
+  }
+
+  /** The digests of the latest record of a key, and of its agreement. Throws StorageDamage. */
+  private digestsOf(storageKey: Uint8Array): string {
+    const digestAt = (key: Uint8Array) => {
+      const record = this.deps.storage.latest(key) ?? NO_BYTES;
+      this.cost += record.length * READ_BYTE_COST;
+      return bytesToMapKey(record.subarray(0, DIGEST_BYTES));
+    };
+    return this.digests.getOrInsertComputed(
+      bytesToMapKey(storageKey),
+      () => `${digestAt(storageKey)}/${digestAt(agreementKeyOf(storageKey))}`,
+    );
   }
 
   private addMissing(storageKey: Uint8Array, isCounted: boolean): void {

@@ -19,26 +19,44 @@ const RECHECKED_MAX = 256;
 
 const hashOf = (term: Uint8Array): number => wordAt(hash128(0, term), 0);
 
-export class KnownTerms {
+interface Known {
   /** The hashes of a record's terms, ascending. */
-  private readonly hashes = new Map<string, Uint32Array | "unchecked">();
+  readonly hashes: Uint32Array;
+  /** The digests of the record when it had these terms. */
+  readonly digests: string;
+}
+
+export class KnownTerms {
+  private readonly records = new Map<string, Known | "unchecked">();
   private bytes = 0;
 
   /** Whether an entry may stay without a look at its record. A later write sees to the entries that it outdates. */
   vouchesFor(storageKey: Uint8Array, term: Uint8Array): boolean {
-    const hashes = this.hashes.size === 0 ? undefined : this.hashes.get(bytesToMapKey(storageKey));
-    if (typeof hashes !== "object") return hashes === "unchecked";
+    const known = this.knownOf(storageKey);
+    if (typeof known !== "object") return known === "unchecked";
+    const { hashes } = known;
     const hash = hashOf(term);
     return hashes[lowerBound(0, hashes.length, (at) => (hashes[at] as number) < hash)] === hash;
   }
 
+  /** While a record has these digests, it has no term for which `vouchesFor` is false. */
+  digestsOf(storageKey: Uint8Array): string | undefined {
+    const known = this.knownOf(storageKey);
+    return typeof known === "object" ? known.digests : undefined;
+  }
+
   /** Notes the terms that a record must have now. */
-  note(storageKey: Uint8Array, terms: TermSet): void {
+  note(storageKey: Uint8Array, terms: TermSet, digestsNow: () => string): void {
     if (terms.size < ENTRIES_MIN) return;
     const name = bytesToMapKey(storageKey);
     if (this.bytes < BYTES_MAX) {
       this.bytes += RECORD_BYTES + 4 * terms.size;
-      this.hashes.set(name, Uint32Array.from(terms.terms(), ({ bytes }) => hashOf(bytes)).sort());
-    } else if (terms.size > RECHECKED_MAX) this.hashes.set(name, "unchecked");
+      const hashes = Uint32Array.from(terms.terms(), ({ bytes }) => hashOf(bytes)).sort();
+      this.records.set(name, { hashes, digests: digestsNow() });
+    } else if (terms.size > RECHECKED_MAX) this.records.set(name, "unchecked");
+  }
+
+  private knownOf(storageKey: Uint8Array): Known | "unchecked" | undefined {
+    return this.records.size === 0 ? undefined : this.records.get(bytesToMapKey(storageKey));
   }
 }

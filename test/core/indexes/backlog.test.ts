@@ -6,7 +6,7 @@ import { weightOf } from "../../../src/core/coordinator/slicing.js";
 import type { Put } from "../../../src/core/crdt/operation.js";
 import { BACKLOG_NUMBER, Backlog } from "../../../src/core/indexes/backlog.js";
 import { pressureOf } from "../../../src/core/indexes/entry-costs.js";
-import { keyAt, PLACE_OFFSET } from "../../../src/core/indexes/index-entries.js";
+import { IndexEntries, keyAt, PLACE_OFFSET } from "../../../src/core/indexes/index-entries.js";
 import { WriteCosts } from "../../../src/core/indexes/write-costs.js";
 import type { Storage } from "../../../src/core/ports.js";
 import { RequestWeights } from "../../../src/core/queue/request-weights.js";
@@ -208,6 +208,23 @@ for (const fields of [["ids[]"], ["team"]]) {
     assert.equal(cluster.meter("n1").sum("murmur_scrub_found_total"), 0);
   });
 }
+
+test("the walk removes the entries of a replaced array without parsing the new one for each", (context) => {
+  const cluster = withTightDisks(new IndexedCluster({ nodes: 1 }).build(["ids[]"]));
+  cluster.put("a", group(600));
+  cluster.awaitRightEntries();
+  // The disk has no room for the former state, so its entries are left to the walk.
+  changeDisks(cluster, { claimRoom: (bytes) => bytes < 700 });
+  const valuesOf = context.mock.method(IndexEntries.prototype, "valuesOf");
+  cluster.put("a", group(100, 5000));
+  changeDisks(cluster, ROOM);
+  cluster.runUntil(() => valuesOf.mock.callCount() > 0);
+
+  // Some of those that the walk has yet to meet become right again.
+  cluster.put("a", group(100, 500));
+  cluster.awaitRightEntries();
+  assert.ok(valuesOf.mock.callCount() < 10, `${valuesOf.mock.callCount()} times`);
+});
 
 test("a nearly full disk takes few indexed values at once, and the others after them", () => {
   for (const isAgreed of [false, true]) {

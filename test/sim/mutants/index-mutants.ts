@@ -169,6 +169,12 @@ export const DIRECTED_INDEX_MUTANTS: readonly DirectedMutant[] = [
     killedBy: [LONG_ARRAYS, "waits until the backlog has room"],
   },
   {
+    name: "walk-parses-for-each-leftover",
+    defect: "the walk works out the terms of an array again for each entry that its former value has left",
+    edits: [{ file: "core/indexes/known-terms.js", find: "? known.digests :", replace: "? undefined :" }],
+    killedBy: [LONG_ARRAYS, "without parsing the new one"],
+  },
+  {
     name: "backlog-keeps-keys-locked",
     defect: "a replica with an overfull backlog refuses the value that an agreed key has already",
     edits: [{ file: ENTRIES, find: ".filter(isNew)", replace: "" }],
