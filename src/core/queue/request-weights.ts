@@ -11,7 +11,6 @@ import { keyNameOf } from "../coordinator/diagnostics/hot-keys.js";
 import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/requests.js";
 import { BYTES_PER_WEIGHT, weightOf } from "../coordinator/slicing.js";
 import type { View } from "../crdt/lattice.js";
-import type { WriteCosts } from "../indexes/write-costs.js";
 import { bytesOfOp } from "../rpc/codec-fields.js";
 import { isLarge } from "./queue-rule.js";
 import type { Work } from "./request-queue.js";
@@ -29,7 +28,12 @@ const OUTLIER_FACTOR = 3;
 const SLOW_FAILURE_MS = 250;
 
 /** What the indexes of a bucket add to its writes. Buckets have the names that clients use. */
-export type IndexCosts = Pick<WriteCosts, "costOf" | "hasHeavyWrites">;
+export interface IndexCosts {
+  /** The cost of a value's entries, in bytes. It is undefined if the bucket has no index. */
+  costOf(bucket: string, keyBytes: number, valueBytes: number): number | undefined;
+  /** Whether the arrays of a bucket have lately made a write heavy. */
+  hasHeavyWrites(bucket: string): boolean;
+}
 
 const NO_INDEXES: IndexCosts = { costOf: () => undefined, hasHeavyWrites: () => false };
 
