@@ -169,9 +169,9 @@ test("a command on more large values than the budget of reads holds is refused w
   const value = "v".repeat(1_000_000);
   for (const key of keys) await client.expect([["SET", key, value], "+OK"]);
 
-  for (const name of ["EXISTS", "DEL"])
-    await client.expect([[name, ...keys], /^-UNSUPPORTED .*name fewer keys at once/]);
-  await client.expect([["EXISTS", ...keys.slice(40)], 110]);
+  await client.expect([["DEL", ...keys], /^-UNSUPPORTED .*name fewer keys at once/]);
+  // A read that is no snapshot does not keep the values.
+  await client.expect([["EXISTS", ...keys], 150]);
   await client.expect([["DEL", ...keys.slice(40)], 110], [["EXISTS", ...keys], 40]);
 });
 
