@@ -135,7 +135,9 @@ export async function exportOf(
 export async function follow(operator: Operator, advice: string): Promise<void> {
   operator.say(advice.trim());
   for (const [, command, words] of advice.matchAll(/^murmur (\w+ \w+) (.*?)(?: --(?:node|config) \S+)?$/gm)) {
-    await operator.order([(doors) => doors.command(command as Drawn<"command">, (words as string).split(" "))]);
+    // A field on an array is quoted for the shell. No word of an episode has a space.
+    const unquoted = (words as string).replaceAll("'", "").split(" ");
+    await operator.order([(doors) => doors.command(command as Drawn<"command">, unquoted)]);
   }
   for (const [, command, json] of advice.matchAll(/^aws dynamodb (\S+) .* '(.*)'$/gm)) {
     const input = JSON.parse(json as string);
