@@ -22,8 +22,10 @@ import { bucketIn, isSoundRecord, keyIn, ownKey, positionAfter, SPACE } from "..
 import { errorCode } from "../machine/storage/errors.js";
 import { type Connection, connectReader, writeStore } from "../machine/storage/open.js";
 import { WalkAhead } from "../machine/storage/read-ahead/walk-ahead.js";
+import { Overlay } from "../machine/storage/redo/overlay.js";
+import { openSnapshot, type Snapshot } from "../machine/storage/redo/snapshot.js";
 import { SteadySync } from "../machine/storage/steady-sync.js";
-import { Table } from "../machine/storage/table.js";
+import { type Entries, Table } from "../machine/storage/table.js";
 import { asBuffer, compareBytes, equalBytes } from "../util/bytes.js";
 import { DIGEST_BYTES } from "../util/hash.js";
 
@@ -88,31 +90,44 @@ interface WatchedPlan extends CopyPlan {
   readonly onStep?: () => void;
 }
 
+/** The store as a backup sees it. With a `fault` of its redo log, it may lack acknowledged writes. */
+type BackedUpStore = Pick<Storage, "durable"> & Pick<Snapshot, "fault">;
+
 /**
  * Writes into a new file what has changed in `store` since earlier backups. `onSnapshot` is called when the snapshot of
  * the store is open, and the copying begins when it returns.
  */
-export function copyChanges(
-  store: string,
-  onSnapshot: (snapshot: Pick<Storage, "durable">) => WatchedPlan,
-): CopyCounts {
-  return withReaders([store], ([from]) => {
-    // Takes a snapshot, because the node may write meanwhile.
-    const table = new Table(from as Connection);
-    table.open();
-    const ahead = new WalkAhead(from as Connection);
+export function copyChanges(store: string, onSnapshot: (snapshot: BackedUpStore) => WatchedPlan): CopyCounts {
+  return withReaders([store], (readers) => {
+    const from = readers[0] as Connection;
+    const snapshot = openSnapshot(from);
+    const ahead = new WalkAhead(from);
     try {
-      return copySnapshot(from as Connection, ahead, onSnapshot({ durable: (key) => table.get(key) }));
+      const plan = onSnapshot({ durable: (key) => snapshot.entries.get(key), fault: snapshot.fault });
+      const walked = plan.files.length === 0 ? snapshot.entries : digestsOf(from, snapshot);
+      return copySnapshot(snapshot.entries, walk(walked, ahead), plan);
     } finally {
       ahead.end();
     }
   });
 }
 
-function copySnapshot(from: Connection, ahead: WalkAhead, { files: earlier, target, onStep }: WatchedPlan): CopyCounts {
+/** The entries of a snapshot, with what `DIGEST` gives in place of their values. */
+function digestsOf(reader: Connection, { writes }: Snapshot): Entries {
+  const digests = writes.map(({ key, value }) => ({
+    key,
+    value: key[0] === SPACE.self ? value : value?.subarray(0, DIGEST_BYTES),
+  }));
+  return new Overlay(new Table(reader, DIGEST), digests);
+}
+
+function copySnapshot(
+  entries: Entries,
+  items: Iterable<StoreEntry | Gap>,
+  { files: earlier, target, onStep }: WatchedPlan,
+): CopyCounts {
   const isFull = earlier.length === 0;
   return withReaders(earlier, (files) => {
-    const table = new Table(from, isFull ? "value" : DIGEST);
     const known = new Cursor(newest(files.map((file) => entriesIn(new Table(file, DIGEST)))));
     return writeStore(target, "DELETE", (to) => {
       // What stays in the cache is written all at once at the end.
@@ -122,7 +137,7 @@ function copySnapshot(from: Connection, ahead: WalkAhead, { files: earlier, targ
         onStep?.();
         copy.remove(key);
       };
-      for (const item of walk(table, ahead)) {
+      for (const item of items) {
         onStep?.();
         if ("to" in item) {
           copy.gaps++;
@@ -136,7 +151,7 @@ function copySnapshot(from: Connection, ahead: WalkAhead, { files: earlier, targ
         const before = known.take(item.key);
         copy.count(item.key);
         if (before !== undefined && equalBytes(before, item.value)) continue;
-        copy.put(item.key, isFull ? item.value : readable(() => table.get(item.key)));
+        copy.put(item.key, isFull ? item.value : readable(() => entries.get(item.key)));
       }
       known.passTo(END, remove);
       return copy.result();
@@ -184,13 +199,13 @@ function isSoundEntry(key: Uint8Array, value: Uint8Array): boolean {
   return key[0] === SPACE.self || isSoundRecord(key, value);
 }
 
-/** Reads single records of a backup before it is restored. */
+/** Reads single records of a backup before it is restored, or of a node's store. */
 export function withBackup<Result>(
   files: readonly string[],
   read: (storage: Pick<Storage, "durable" | "scan">) => Result,
 ): Result {
   return withReaders(files, (readers) => {
-    const tables = readers.map((file) => new Table(file));
+    const tables = readers.map((file) => openSnapshot(file).entries);
     return read({
       durable: (key) => {
         const value = tables.map((table) => table.get(key)).findLast((each) => each !== undefined);
@@ -258,7 +273,7 @@ function openReader(file: string): Connection {
 }
 
 /** All entries but those of the hash trees, in order, and the gaps between them. */
-function* walk(table: Table, ahead?: WalkAhead): Generator<StoreEntry | Gap> {
+function* walk(table: Entries, ahead?: WalkAhead): Generator<StoreEntry | Gap> {
   for (const { from, to } of SPACES) {
     for (let next: Uint8Array | undefined = from; next !== undefined;) {
       const read: () => Slice = readSlice.bind(undefined, table, next, to, STEP);

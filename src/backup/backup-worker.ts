@@ -44,11 +44,11 @@ function restore(): CopyCounts {
   return copyState(plan.files, plan.target);
 }
 
-function incarnationOf(snapshot: Pick<Storage, "durable">, file: string): BackedUpIncarnation {
+function incarnationOf(snapshot: Pick<Storage, "durable">, identity: string): BackedUpIncarnation {
   const clock = unlessUnusable(() => readClockRecord(snapshot), undefined);
   // A restored store has no clock until its node starts.
   if (clock === undefined) return { isCopy: true, boundUs: 0 };
-  const hasOtherFiles = clock.identity !== undefined && clock.identity !== identityOf(file);
+  const hasOtherFiles = clock.identity !== undefined && clock.identity !== identity;
   return { isCopy: hasOtherFiles || clock.actor !== lastReadyActorIn(snapshot), boundUs: clock.boundUs };
 }
 
@@ -59,8 +59,10 @@ function backUp(file: string): CopyCounts & Pick<NodeBackup, "incarnation" | "ma
   try {
     const counts = copyChanges(file, (snapshot) => {
       waitWhile(ALLOWED.open);
-      incarnation = incarnationOf(snapshot, file);
-      mark = markIn(snapshot, identityOf(file));
+      // The next start gives a store with such a log another identity.
+      const identity = snapshot.fault === undefined ? identityOf(file) : "";
+      incarnation = incarnationOf(snapshot, identity);
+      mark = markIn(snapshot, identity);
       const plan = receivePlan();
       lowerPriority();
       descriptor = openSync(file, "r");

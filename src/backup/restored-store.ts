@@ -8,7 +8,7 @@ import { chownSync, existsSync, mkdirSync, renameSync, rmSync, statSync } from "
 import { dirname, join, resolve } from "node:path";
 import type { Write } from "../core/ports.js";
 import { openErrorOf } from "../machine/storage/errors.js";
-import { copyOf, removeCopy, syncDirectory, syncFile } from "../machine/storage/files.js";
+import { copyOf, removeCopy, SUFFIXES, syncDirectory, syncFile } from "../machine/storage/files.js";
 import { type Connection, closeLast, connect, lockDirectory } from "../machine/storage/open.js";
 import { Table } from "../machine/storage/table.js";
 import { closeToOthers } from "../machine/system/private-paths.js";
@@ -69,8 +69,8 @@ export class RestoredStore {
       changeReplica({ uid, gid }, dir);
       renameSync(join(aside, "store.db.salvaged"), file);
     } else {
-      // A WAL or a name that was left without its store does not belong to the new one.
-      for (const suffix of ["-wal", "-shm", "-name"]) rmSync(file + suffix, { force: true });
+      // A log or a name that was left without its store does not belong to the new one.
+      for (const suffix of SUFFIXES) rmSync(file + suffix, { force: true });
       changeReplica(statSync(dir), join(dir, "lock.db"));
       renameSync(target, file);
     }

@@ -21,8 +21,8 @@ export function stoppedPeriodOf(store: string, sinceMs: number): StoppedPeriod |
     const toMs = Date.now();
 
     // A backup of a stopped node leaves an empty write-ahead log.
-    const wal = statSync(`${store}-wal`, { throwIfNoEntry: false });
-    const fromMs = Math.floor(Math.max(statSync(store).mtimeMs, wal?.size ? wal.mtimeMs : 0));
+    const logs = ["-wal", "-redo"].map((suffix) => statSync(store + suffix, { throwIfNoEntry: false }));
+    const fromMs = Math.floor(Math.max(statSync(store).mtimeMs, ...logs.map((log) => (log?.size ? log.mtimeMs : 0))));
     return fromMs <= sinceMs ? { fromMs, toMs } : null;
   } catch {
     return null;

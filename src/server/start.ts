@@ -190,6 +190,10 @@ class Starting {
     });
   }
 
+  private get bootId(): string {
+    return this.options.bootId ?? bootId();
+  }
+
   private openStore(node: NodeConfig): void {
     const { id, log } = this.options;
     const { config, clock, meter } = this;
@@ -200,6 +204,7 @@ class Starting {
         dir: dataDir,
         durability: config.durability,
         limits: this.limits,
+        bootId: this.bootId,
         log,
         meter,
         // Nodes on one machine usually share its disk, so each store leaves room there for the WALs of the others.
@@ -348,7 +353,7 @@ class Starting {
   private worldWith(transport: Transport): World {
     const { clock, random, meter } = this;
     const storage = this.storage as SqliteStorage;
-    return { clock, random, transport, meter, log: this.options.log, storage, bootId: this.options.bootId ?? bootId() };
+    return { clock, random, transport, meter, log: this.options.log, storage, bootId: this.bootId };
   }
 
   private join(node: NodeConfig, layout: Layout, peerSettings: PeerSettings, versions: MemberVersions): void {

@@ -44,7 +44,8 @@ test("writes go on during the checkpoint after a backup, unless they outrun it",
   const walBytesMax = 256 * 1024;
   const files = openFiles(temporaryFolder(), walBytesMax);
   let checkpoints = 0;
-  const checkpointer = new Checkpointer(files, walBytesMax, newGate(), undefined, () => checkpoints++);
+  const writer = { commit() {}, onCheckpoint: () => checkpoints++ };
+  const checkpointer = new Checkpointer(files, walBytesMax, newGate(), undefined, writer);
   context.after(async () => {
     await new Promise<void>((resolve) => checkpointer.close(resolve));
     closeFiles(files);
@@ -56,8 +57,10 @@ test("writes go on during the checkpoint after a backup, unless they outrun it",
     checkpointer.beforeGroup(() => {
       hasBegun = true;
     });
-    if (hasBegun) checkpointer.afterGroup((limits * walBytesMax) / files.pageBytes);
-    return hasBegun;
+    if (!hasBegun) return false;
+    checkpointer.onCommit((limits * walBytesMax) / files.pageBytes);
+    checkpointer.afterGroup();
+    return true;
   };
 
   const backup = connectReader(files.file);

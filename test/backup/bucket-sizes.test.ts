@@ -42,7 +42,7 @@ test("counting needs no temporary file, as SQLite sorts nothing for it", (contex
   bucketSizesIn(store);
   const queries = prepare.mock.calls.map((call) => String(call.arguments[0]));
   const plans = queries.map((query) =>
-    connection.prepare(`EXPLAIN QUERY PLAN ${query}`).all(...(query.includes("?") ? [0, 1] : [])),
+    connection.prepare(`EXPLAIN QUERY PLAN ${query}`).all(...(query.match(/\?/g) ?? [])),
   );
   connection.close();
   assert.match(JSON.stringify(plans), /USING PRIMARY KEY/);

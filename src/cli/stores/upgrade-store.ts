@@ -1,11 +1,11 @@
 /**
- * `murmur upgrade-store`: copies the stores of stopped nodes into the newest format, one after the other.
+ * `murmur upgrade-store`: folds the redo logs of stopped nodes, and copies their stores into the newest format.
  */
 import { join } from "node:path";
 import { DiskBroken, StorageOpenError } from "../../machine/storage/errors.js";
 import { type Upgraded, upgradeStore } from "../../machine/storage/upgrade.js";
 import { EXIT, type ExitCode } from "../exit.js";
-import { grouped, print, printJson, sayFailure } from "../output/terminal.js";
+import { grouped, print, printJson, say, sayFailure } from "../output/terminal.js";
 import { nodesHere, type StoreOptions } from "./backup.js";
 
 const MIB = 1024 * 1024;
@@ -15,7 +15,8 @@ export function upgradeStores(ids: readonly string[], options: StoreOptions): Ex
   const done: object[] = [];
   for (const node of nodes) {
     try {
-      const upgraded = upgradeStore(join(options.data ?? config.data, node));
+      const tell = (sentence: string) => say(`${node}: ${sentence}`);
+      const upgraded = upgradeStore(join(options.data ?? config.data, node), { info: tell, warn: tell });
       done.push({ node, ...upgraded });
       if (!options.json) print(`${node} ${inWords(upgraded)}`);
     } catch (error) {
@@ -28,7 +29,8 @@ export function upgradeStores(ids: readonly string[], options: StoreOptions): Ex
   return ok ? EXIT.ok : EXIT.failure;
 }
 
-function inWords({ isCopied, format, formatBefore, bytesBefore, bytes }: Upgraded): string {
+function inWords({ isCopied, isLogFolded, format, formatBefore, bytesBefore, bytes }: Upgraded): string {
+  if (!isCopied && isLogFolded) return `has format ${format}, and no longer needs its redo log`;
   if (!isCopied) return `has format ${format} already`;
   const size = (count: number) => `${grouped(Math.ceil(count / MIB))} MiB`;
   if (format === formatBefore)

@@ -63,10 +63,12 @@ export class ClusterHold implements HoldApi {
 
   onRequest({ action, name, nodes }: MessageOf<"hold">, reply: (reply: MessageOf<"hold-reply">) => void): void {
     const { backupHold, limits, turn } = this.deps;
-    const { random } = turn.world;
+    const { random, storage } = turn.world;
     this.processName ??= `${random.u32()}-${random.u32()}`;
     const respond = () => reply({ kind: "hold-reply", progress: `${this.processName}:${backupHold.phasesSent}` });
-    if (action === "take") return backupHold.take({ name, awaited: nodes }, limits.backupHoldMsMax, respond);
+    // Other members may still send phases when this one has granted the hold, so the file has to follow until its end.
+    const grant = () => storage.keepFileCurrent?.(() => backupHold.isTaken) !== false && respond();
+    if (action === "take") return backupHold.take({ name, awaited: nodes }, limits.backupHoldMsMax, grant);
     // The response comes first, because the release sends the phases that have waited.
     respond();
     backupHold.release(name, nodes);

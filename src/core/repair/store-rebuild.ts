@@ -63,12 +63,16 @@ export class StoreRebuild {
     if (readiness.isBlocked) hybridClock.isUnchecked = true;
   }
 
-  /** A file with missing records must never lie on disk together with an incarnation that was ready. */
+  /**
+   * A file with missing records should not lie on disk together with an incarnation that was ready. If the damage fails
+   * every commit, as it does for a redo log that cannot be applied, only the new identity of that file guards this.
+   */
   private copyAfterRenewal(damage: string, triesLeft: number): void {
     const { storage, hybridClock } = this.deps;
     storage.commit([], (error) => {
-      if (error === undefined) return storage.rebuild((entries) => this.onRebuilt(damage, entries));
-      if (!error.isDamage || triesLeft === 1 || this.isStopped) return this.onRebuilt(damage, undefined);
+      const failsAll = error?.isDamage === true && triesLeft === 1 && !this.isStopped;
+      if (error === undefined || failsAll) return storage.rebuild((entries) => this.onRebuilt(damage, entries));
+      if (!error.isDamage || this.isStopped) return this.onRebuilt(damage, undefined);
       // This commits the new incarnation again.
       hybridClock.advance();
       this.copyAfterRenewal(damage, triesLeft - 1);

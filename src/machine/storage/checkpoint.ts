@@ -4,7 +4,7 @@
  * Writes continue during the first passes, so the WAL grows meanwhile, and such a pass cannot empty it. Once little is
  * left, the next group waits for one last pass, and then writes over the WAL from its start. So a group seldom waits
  * for more than a short pass. If writers are faster than the passes, they have to wait at twice the limit. The WAL is
- * never larger than that, one group and a few entries, unless another process reads the files.
+ * never larger than that and two commits, unless another process reads the files.
  */
 import { fdatasync } from "node:fs";
 import type { Log } from "../../core/ports.js";
@@ -24,6 +24,14 @@ const HELD_SHARE = 1 / 8;
 export const HELD_AT_LIMITS = 2;
 /** After this many passes, the next group waits for the last pass, however much is left: the writers are too fast. */
 const PASSES_MAX = 4;
+
+/** The writer's transaction must not span the last pass, or else SQLite does not begin the WAL again. */
+export interface CheckpointedWriter {
+  /** Called before the last pass of each checkpoint. */
+  commit(): unknown;
+  /** Called after that pass, before the next group. */
+  onCheckpoint(): void;
+}
 
 /** Starts the passes, and holds back the next group while it must wait for one. */
 export class Checkpointer {
@@ -50,8 +58,7 @@ export class Checkpointer {
     private readonly walBytesMax: number,
     gate: Int32Array,
     private readonly log: Log | undefined,
-    /** Called after the last pass of each checkpoint, before the next group. */
-    private readonly onCheckpoint: () => void,
+    private readonly writer: CheckpointedWriter,
   ) {
     this.thread = new CheckpointThread({ file: files.file, gate }, (result) => this.onPass(result), log);
     this.startAtBytes = walBytesMax;
@@ -80,20 +87,22 @@ export class Checkpointer {
     }
   }
 
-  /** Called when a group is durable, or has failed. `frames` is the length of the WAL. */
-  afterGroup(frames: number): void {
+  /** Called when a group is durable, or has failed. */
+  afterGroup(): void {
     this.groupUnderWay = false;
-    this.bytes = this.bytesOf(frames);
-    this.walReadAhead.moveTo(this.bytes);
-    if (this.phase === "idle" && this.bytes > this.startAtBytes) {
-      this.passes = 0;
-      this.pass("passing");
-    } else if (this.phase === "due") {
-      this.pass("held");
-    }
+    if (this.phase === "due") this.pass("held");
   }
 
-  /** Lets a pass follow the next group, however short the WAL is. */
+  /** Called after each commit of SQLite. `frames` is the length of the WAL. */
+  onCommit(frames: number): void {
+    this.bytes = this.bytesOf(frames);
+    this.walReadAhead.moveTo(this.bytes);
+    if (this.phase !== "idle" || this.bytes <= this.startAtBytes) return;
+    this.passes = 0;
+    this.pass("passing");
+  }
+
+  /** Lets a pass follow the next commit, however short the WAL is. */
   passSoon(): void {
     this.startAtBytes = 0;
   }
@@ -109,7 +118,10 @@ export class Checkpointer {
     if (this.files.places.missing() !== undefined) return this.release(false);
     this.phase = phase;
     this.passes += 1;
-    if (phase === "held") this.walReadAhead.moveTo(0);
+    if (phase === "held") {
+      this.writer.commit();
+      this.walReadAhead.moveTo(0);
+    }
     this.thread.run(phase);
   }
 
@@ -150,7 +162,7 @@ export class Checkpointer {
     this.phase = "idle";
     // After an incomplete pass the next one starts when the WAL has grown by the limit again, not after every group.
     this.startAtBytes = complete ? this.walBytesMax : this.bytes + this.walBytesMax;
-    this.onCheckpoint();
+    this.writer.onCheckpoint();
     const group = this.heldGroup;
     this.heldGroup = undefined;
     if (group !== undefined) this.beforeGroup(group);

@@ -6,7 +6,7 @@
  * disk can be emptied.
  *
  * Free room is what the file system has, and the free pages in store.db, less what the files take even without new
- * records: the database grows when the WAL is copied into it, and the WAL grows up to its limit.
+ * records: the database grows when the WAL is copied into it, and both logs grow up to their limits.
  */
 import { existsSync, statfsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
@@ -37,7 +37,8 @@ const BATCH_SHARE = 1 / 4;
 /** The sizes of a store's files. */
 export interface StoreSizes {
   readonly databaseBytes: number;
-  readonly walBytes: number;
+  /** The size of the WAL and the redo log. */
+  readonly logBytes: number;
   /** The size of the free pages in the database. */
   readonly freeBytes: number;
   /** How much the files will grow even without new writes. It includes the records that wait for the disk. */
@@ -124,7 +125,7 @@ export class DiskRoom {
     this.updatedMs = performance.now();
     this.claimedBytes = 0;
     this.meter?.gauge("murmur_store_bytes", space.databaseBytes, { file: "database" });
-    this.meter?.gauge("murmur_store_bytes", space.walBytes, { file: "log" });
+    this.meter?.gauge("murmur_store_bytes", space.logBytes, { file: "log" });
     this.meter?.gauge("murmur_store_free_bytes", space.freeBytes);
     const disk = fileSystemOf(this.dir);
     if (disk === undefined) return;

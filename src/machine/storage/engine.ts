@@ -1,32 +1,31 @@
 /**
- * The storage engine: SQLite writes on the event loop, and the thread pool syncs its WAL.
+ * The storage engine: a group is one append to the redo log, and then goes into a transaction of SQLite that stays open
+ * for many groups (redo/open-transaction.ts). So SQLite's page cache is the memtable, and a page that many groups change
+ * is written once.
  *
- * A group is one transaction at synchronous=NORMAL, which only hands the bytes to the operating system. Then the WAL is
- * synced in the thread pool, and after that the group is durable. Meanwhile a second connection keeps the state before
- * the group open: this is the durable view, without a copy of any entry. Keys that are not in the group are read
- * through the writing connection, whose page cache stays valid. With durability `os` only checkpoints sync, and a group
- * counts as durable when it is written.
+ * With durability `group`, the thread pool syncs the log between these two steps. With `os`, a group counts as durable
+ * when it is appended.
  *
- * The alternative is a thread that commits at synchronous=FULL. It is slower and needs more CPU, because each group
- * goes to the thread and back, and all reads use a connection whose cache is emptied by every group. Thread compared
- * with this engine (entries of 100 B, 2 cores, Node 20): entries per second 0.71 (0.66 - 0.78) for one writer, 0.84 for
- * 16, 0.82 (0.72 - 0.85) for 64, 0.85 for 256; CPU per entry 1.48, 1.25, 1.27, 1.16. Its event loop lags less with 256
- * writers: p99 5.1 ms instead of 7.5 ms.
+ * Some groups skip the log, and are written through: see `skipsLog`. While the WAL is synced for such a group, a second
+ * connection keeps the state before it open. That is the durable view, without a copy of any entry.
  */
 
 import { fdatasync, fstatSync } from "node:fs";
+import { dirname } from "node:path";
 import type { Durability } from "../../core/config/cluster.js";
 import type { Limits } from "../../core/config/limits.js";
 import type { Log, ScanOrder, StorageError, StoreEntry, Write } from "../../core/ports.js";
 import { ownKey } from "../../core/replica/storage-keys.js";
 import { Checkpointer, HELD_AT_LIMITS } from "./checkpoint.js";
 import type { StoreSizes } from "./disk-room.js";
-import { diskBroken } from "./errors.js";
+import { diskBroken, openErrorOf } from "./errors.js";
 import type { MissingFile } from "./file-places.js";
+import { identityOf } from "./files.js";
 import { formatOf } from "./format.js";
 import { closeFiles, connect, openFiles, type StoreFiles } from "./open.js";
-import type { Got } from "./packed-gets.js";
-import { Table } from "./table.js";
+import { type Got, LEFT_OUT } from "./packed-gets.js";
+import { OpenTransaction } from "./redo/open-transaction.js";
+import { type Entries, Table } from "./table.js";
 
 /** Stores the entries, one group at a time. The queue, its order and the latest view are in storage.ts. */
 export interface StorageEngine {
@@ -41,10 +40,12 @@ export interface StorageEngine {
   /** Returns durable entries, as `Storage.scan` describes. */
   scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax: number, order?: ScanOrder): StoreEntry[];
   /**
-   * Makes the entries durable, all or none. One group is written at a time, and its keys are distinct. For `mustSync`,
-   * see `Write`.
+   * Makes the entries durable, all or none. One group is written at a time, and its keys are distinct. A group with
+   * `mustSync` (see `Write`) skips the log, because the sync of the WAL covers all earlier groups too.
    */
-  write(entries: Iterable<Write>, onDone: (error?: StorageError) => void, mustSync?: boolean): void;
+  write(writes: readonly Write[], onDone: (error?: StorageError) => void, mustSync?: boolean): void;
+  /** Lets SQLite commit all durable groups. Returns the writes that store.db lacks all the same. */
+  commit(): readonly Write[];
   /** Writes so many bytes as a group would, and changes no entry. No group may be running. */
   tryWrite(bytes: number, onDone: (error?: StorageError) => void): void;
   /** Whether a group is written, and waits for its sync. */
@@ -82,50 +83,67 @@ const SHRINK_BYTES = 128 * 1024;
 /** The pages that a step moves go through the WAL, which on a small and full disk has no room to grow. */
 const SHRINK_SHARE_OF_WAL = 1 / 8;
 
-/** The length of the WAL is asked for again after about so many pages, or this share of a small WAL. */
-const UNASKED_PAGES_MAX = 64;
-const UNASKED_SHARE = 1 / 256;
+/** A larger value fills pages of its own, which no other group shares. In the log it would only be written twice. */
+const LOGGED_VALUE_BYTES_MAX = 8 * 1024;
+
+export interface EngineOptions {
+  readonly durability: Durability;
+  readonly limits: Limits;
+  /** Keeps the threads that read ahead out of the last pass of a checkpoint: see read-ahead/gate.ts. */
+  readonly gate: Int32Array;
+  /** See `World.bootId`. Without it, every hole in the redo log counts as damage. */
+  readonly bootId?: string | undefined;
+  readonly log?: Log | undefined;
+}
+
+type OnDone = (error?: StorageError) => void;
 
 export class WalEngine implements StorageEngine {
   private readonly files: StoreFiles;
-  /**
-   * The connection for writes, and for reads of keys that are not in the group being synced. Its page cache stays warm.
-   */
+  private readonly durability: Durability;
+  private readonly transaction: OpenTransaction;
+  /** The connection that writes. Its page cache stays warm. */
   private readonly written: Table;
-  /** The state before the group that is being synced. */
+  /** The state before the group that was written through, while the WAL is synced. */
   private readonly before: Table;
   private readonly checkpoints: Checkpointer;
   private readonly walFileBytes: number;
+  private readonly ownIdentity: string;
   /** Whether free pages can be given back to the file system. In files of earlier releases they are only used again. */
   private hasAutoVacuum: boolean;
-  isSyncing = false;
+  private syncing: "redo" | "wal" | undefined;
   private isFull = false;
-  private frames = 0;
-  private pagesUntilAsked = 0;
 
-  constructor(
-    dir: string,
-    private readonly durability: Durability,
-    limits: Limits,
-    /** Keeps the threads that read ahead out of the last pass of a checkpoint: see read-ahead/gate.ts. */
-    gate: Int32Array,
-    log?: Log,
-  ) {
-    this.walFileBytes = HELD_AT_LIMITS * limits.walBytesMax;
+  constructor(dir: string, { durability, limits, gate, bootId, log }: EngineOptions) {
+    const { walBytesMax } = limits;
+    this.durability = durability;
+    this.walFileBytes = HELD_AT_LIMITS * walBytesMax;
     this.files = openFiles(dir, this.walFileBytes, log);
     this.hasAutoVacuum = this.files.writer.pragma("auto_vacuum", { simple: true }) === INCREMENTAL;
-    this.written = new Table(this.files.writer);
+    try {
+      this.transaction = new OpenTransaction(this.files, {
+        walBytesMax,
+        isSynced: durability === "group",
+        bootId,
+        log,
+      });
+      this.ownIdentity = identityOf(this.files.file);
+    } catch (error) {
+      this.closeFiles();
+      throw openErrorOf(dirname(this.files.file), error);
+    }
+    this.written = this.transaction.table;
     const reader = connect(this.files.file);
     reader.pragma(`cache_size = -${BEFORE_CACHE_KIB}`);
     this.before = new Table(reader);
-    // SQLite begins the WAL again only for a writer whose snapshot is from after the checkpoint.
-    this.checkpoints = new Checkpointer(this.files, limits.walBytesMax, gate, log, () => {
-      this.pagesUntilAsked = 0;
-      this.written.openLazily();
-    });
+    this.checkpoints = new Checkpointer(this.files, walBytesMax, gate, log, this.transaction);
+    this.transaction.onCommit = () => this.checkpoints.onCommit(this.transaction.frames);
     // A killed process may have left a long WAL; it was synced at opening.
-    this.checkpoints.afterGroup(this.written.walFrames());
-    this.written.openLazily();
+    this.transaction.onCommit();
+  }
+
+  get isSyncing(): boolean {
+    return this.syncing !== undefined;
   }
 
   /** Starts the thread of checkpoints now, while its files are still those of this release. */
@@ -134,11 +152,11 @@ export class WalEngine implements StorageEngine {
   }
 
   read(key: Uint8Array, isPending: boolean): Uint8Array | undefined {
-    return (isPending && this.isSyncing ? this.before : this.written).get(key);
+    return (isPending ? this.durableEntries : this.transaction.entries).get(key);
   }
 
   readSmall(keys: readonly Uint8Array[]): Got[] {
-    return this.written.getSmall(keys);
+    return this.transaction.entries === this.written ? this.written.getSmall(keys) : keys.map(() => LEFT_OUT);
   }
 
   sizeOf(key: Uint8Array): number {
@@ -146,20 +164,37 @@ export class WalEngine implements StorageEngine {
   }
 
   scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax: number, order?: ScanOrder): StoreEntry[] {
-    return (this.isSyncing ? this.before : this.written).scan(from, to, rowsMax, bytesMax, order);
+    const entries = this.durableEntries;
+    const rows = entries.scan(from, to, rowsMax, bytesMax, order);
+    // A scan goes on after some errors, and one of them may have rolled the transaction back.
+    return entries === this.durableEntries ? rows : this.scan(from, to, rowsMax, bytesMax, order);
   }
 
   scanDigests(from: Uint8Array, to: Uint8Array, rowsMax: number, order?: ScanOrder): Uint8Array | undefined {
-    return (this.isSyncing ? this.before : this.written).scanDigests(from, to, rowsMax, order);
+    const entries = this.durableEntries;
+    return entries instanceof Table ? entries.scanDigests(from, to, rowsMax, order) : undefined;
   }
 
-  write(entries: Iterable<Write>, onDone: (error?: StorageError) => void, mustSync = false): void {
-    this.checkpoints.beforeGroup(() => this.writeGroup(entries, onDone, mustSync || this.durability === "group"));
+  write(writes: readonly Write[], onDone: OnDone, mustSync = false): void {
+    this.asGroup(onDone, (end) => {
+      const isLogged = !mustSync && !writes.some(skipsLog) && this.transaction.append(writes);
+      if (!isLogged) this.writeThrough(writes, end, mustSync);
+      else if (this.durability === "os") this.stage(writes, end);
+      else this.syncLog(() => this.stage(writes, end));
+    });
   }
 
-  tryWrite(bytes: number, onDone: (error?: StorageError) => void): void {
+  commit(): readonly Write[] {
+    this.transaction.commitUnlessFailing();
+    return this.transaction.unapplied;
+  }
+
+  tryWrite(bytes: number, onDone: OnDone): void {
+    const { transaction } = this;
     const writes = [Buffer.alloc(bytes), undefined].map((value) => ({ key: TRIAL_KEY, value }));
-    this.checkpoints.beforeGroup(() => this.writeGroup(writes, onDone, false));
+    this.asGroup(onDone, (end) =>
+      end(transaction.commit() ?? transaction.commitAlone(() => this.written.apply(writes))),
+    );
   }
 
   missingFile(): MissingFile | undefined {
@@ -167,7 +202,7 @@ export class WalEngine implements StorageEngine {
   }
 
   identity(): string {
-    return this.files.identity;
+    return this.ownIdentity;
   }
 
   format(): number {
@@ -182,10 +217,14 @@ export class WalEngine implements StorageEngine {
     const { all, free } = this.written.pages();
     const databaseBytes = fstatSync(this.files.databaseFile).size;
     const walBytes = fstatSync(this.files.walFile).size;
-    if (this.isFull) return { databaseBytes, walBytes, freeBytes: 0, growthBytes: Number.POSITIVE_INFINITY };
+    const logBytes = walBytes + this.transaction.logBytes();
+    if (this.isFull) return { databaseBytes, logBytes, freeBytes: 0, growthBytes: Number.POSITIVE_INFINITY };
     const { pageBytes } = this.files;
-    const growthBytes = Math.max(0, all * pageBytes - databaseBytes) + Math.max(0, this.walFileBytes - walBytes);
-    return { databaseBytes, walBytes, freeBytes: free * pageBytes, growthBytes };
+    const growthBytes =
+      Math.max(0, all * pageBytes - databaseBytes) +
+      Math.max(0, this.walFileBytes - walBytes) +
+      this.transaction.growthBytes();
+    return { databaseBytes, logBytes, freeBytes: free * pageBytes, growthBytes };
   }
 
   canShrink(): boolean {
@@ -193,21 +232,17 @@ export class WalEngine implements StorageEngine {
   }
 
   shrink(onDone: () => void): void {
-    this.checkpoints.beforeGroup(() => {
+    this.asGroup(onDone, (end) => {
+      if (this.transaction.commitUnlessFailing() !== undefined) return end();
       const spare = this.sparePages();
       const stepBytes = Math.min(SHRINK_BYTES, this.walFileBytes * SHRINK_SHARE_OF_WAL);
       const pages = Math.min(spare, Math.ceil(stepBytes / this.files.pageBytes));
+      if (spare <= 0) this.checkpoints.passSoon();
       // This change is not synced: the next sync of the WAL includes it.
-      const error = spare > 0 ? this.written.vacuum(pages) : undefined;
+      const error = this.transaction.commitAlone(() => (spare > 0 ? this.written.vacuum(pages) : undefined));
       // A damaged page would fail each step. Nothing has changed, and the free pages are still used again.
       if (error?.kind === "io") this.hasAutoVacuum = false;
-      if (spare <= 0) this.checkpoints.passSoon();
-      this.written.close();
-      this.pagesUntilAsked = 0;
-      const frames = this.written.walFrames();
-      this.written.openLazily();
-      this.checkpoints.afterGroup(frames);
-      onDone();
+      end();
     });
   }
 
@@ -217,13 +252,23 @@ export class WalEngine implements StorageEngine {
   }
 
   close(onClosed: () => void): void {
-    this.checkpoints.close(() => {
-      this.before.connection.close();
-      this.written.close();
-      closeFiles(this.files);
-      this.files.lock.close();
-      onClosed();
-    });
+    this.checkpoints.close(() =>
+      this.transaction.walSyncs.whenIdle(() => {
+        this.before.connection.close();
+        this.transaction.close();
+        this.closeFiles();
+        onClosed();
+      }),
+    );
+  }
+
+  private get durableEntries(): Entries {
+    return this.syncing === "wal" ? this.before : this.transaction.entries;
+  }
+
+  private closeFiles(): void {
+    closeFiles(this.files);
+    this.files.lock.close();
   }
 
   /** The number of free pages beyond those that the store keeps. */
@@ -237,39 +282,51 @@ export class WalEngine implements StorageEngine {
     return fstatSync(this.files.databaseFile).size > this.written.pages().all * this.files.pageBytes;
   }
 
-  /** The length of the WAL, which may lack some of the last groups. To ask for it costs a lone write several percent. */
-  private framesAfter(writes: readonly Write[], error: StorageError | undefined): number {
-    for (const { value } of writes) this.pagesUntilAsked -= 1 + Math.floor((value?.length ?? 0) / this.files.pageBytes);
-    if (this.pagesUntilAsked <= 0 || error !== undefined) {
-      this.frames = this.written.walFrames();
-      this.pagesUntilAsked = Math.min(
-        UNASKED_PAGES_MAX,
-        Math.floor((this.walFileBytes * UNASKED_SHARE) / this.files.pageBytes),
-      );
-    }
-    return this.frames;
+  /** Runs `work` when no checkpoint holds it back. It calls `end` once. */
+  private asGroup(onDone: OnDone, work: (end: OnDone) => void): void {
+    this.checkpoints.beforeGroup(() =>
+      work((error) => {
+        this.checkpoints.afterGroup();
+        onDone(error);
+      }),
+    );
   }
 
-  private writeGroup(entries: Iterable<Write>, onDone: (error?: StorageError) => void, mustSync: boolean): void {
-    if (mustSync) this.before.open();
-    const writes = [...entries];
-    const error = this.written.apply(writes);
-    const frames = this.framesAfter(writes, error);
-    this.written.openLazily();
-    const end = () => {
-      this.before.close();
-      this.isSyncing = false;
-      this.checkpoints.afterGroup(frames);
-      onDone(error);
-    };
-    if (error !== undefined || !mustSync) {
-      end();
-    } else {
-      this.isSyncing = true;
-      fdatasync(this.files.walFile, (failure) => {
-        if (failure !== null) throw diskBroken(this.files.file, failure);
-        end();
-      });
-    }
+  private stage(writes: readonly Write[], end: OnDone): void {
+    if (this.transaction.stage(writes)) end();
+    // In a transaction of its own, the group can pass some damage. If it fails there too, no replay must find it.
+    else this.syncLog(() => this.writeThrough(writes, end, false));
   }
+
+  private syncLog(onSynced: () => void): void {
+    this.syncing = "redo";
+    fdatasync(this.files.redoFile, (failure) => {
+      if (failure !== null) throw diskBroken(this.files.file, failure);
+      this.syncing = undefined;
+      onSynced();
+    });
+  }
+
+  private writeThrough(writes: readonly Write[], end: OnDone, mustSync: boolean): void {
+    const { transaction, before } = this;
+    const earlierError = transaction.commitUnlessFailing();
+    if (earlierError !== undefined) return end(earlierError);
+    if (!mustSync && this.durability === "os") return end(transaction.writeThrough(writes));
+
+    before.open();
+    const error = transaction.writeThrough(writes);
+    const finish = () => {
+      before.close();
+      this.syncing = undefined;
+      end(error);
+    };
+    if (error !== undefined) return finish();
+    this.syncing = "wal";
+    transaction.walSyncs.sync(finish);
+  }
+}
+
+/** The log has no place for a format, which other programs read from store.db. */
+function skipsLog({ value, format }: Write): boolean {
+  return format !== undefined || (value !== undefined && value.length > LOGGED_VALUE_BYTES_MAX);
 }

@@ -5,6 +5,7 @@
  * the old one, and the directory is synced. A crash leaves one of the two. An incomplete new file is removed at the
  * next start.
  */
+import { randomUUID } from "node:crypto";
 import {
   chmodSync,
   chownSync,
@@ -22,8 +23,8 @@ import {
 import { basename, dirname, join, resolve } from "node:path";
 
 /** What is appended to the name of the database file to name the files beside it. */
-export type Suffix = "" | "-wal" | "-shm" | "-name";
-const SUFFIXES: readonly Suffix[] = ["", "-wal", "-shm", "-name"];
+export type Suffix = "" | "-wal" | "-shm" | "-redo" | "-name";
+export const SUFFIXES: readonly Suffix[] = ["", "-wal", "-shm", "-redo", "-name"];
 
 /** The path of the new file that will replace `file`. */
 export function copyOf(file: string, suffix: Suffix = ""): string {
@@ -37,12 +38,17 @@ export function removeCopy(file: string): void {
 
 /** Replaces the file with its copy, which must be synced. The copy gets the owner and the mode of the database. */
 export function putInPlace(file: string, suffix: Suffix = ""): void {
-  const { mode, uid, gid } = statSync(file);
-  // Only root can change the owner of a file. SQLite does the same for its WAL.
-  if (process.geteuid?.() === 0) chownSync(copyOf(file, suffix), uid, gid);
-  chmodSync(copyOf(file, suffix), mode);
+  shareOwner(file, copyOf(file, suffix));
   renameSync(copyOf(file, suffix), file + suffix);
   syncDirectory(dirname(file));
+}
+
+/** Gives a new file the owner and the mode of the database, as SQLite does for its WAL. */
+export function shareOwner(file: string, newFile: string): void {
+  const { mode, uid, gid } = statSync(file);
+  // Only root can change the owner of a file.
+  if (process.geteuid?.() === 0) chownSync(newFile, uid, gid);
+  chmodSync(newFile, mode);
 }
 
 /**
@@ -108,10 +114,16 @@ export function isUniqueIdentity(identity: string): boolean {
 
 /** Gives the copy of `file` the same identity. Until the copy replaces `file`, both have it. */
 export function shareIdentity(file: string): void {
-  writeFileSync(
-    copyOf(file, "-name"),
-    [identityOf(file), creationTimeOf(file), creationTimeOf(copyOf(file))].join("\n"),
-  );
+  noteIdentity(file, identityOf(file), [file, copyOf(file)]);
+}
+
+/** Gives a store that may have lost writes another identity, as if it had been copied. */
+export function renewIdentity(file: string): void {
+  noteIdentity(file, `${randomUUID()} ${creationTimeOf(file)}`, [file]);
+}
+
+function noteIdentity(file: string, identity: string, files: readonly string[]): void {
+  writeFileSync(copyOf(file, "-name"), [identity, ...files.map(creationTimeOf)].join("\n"));
   syncFile(copyOf(file, "-name"));
   putInPlace(file, "-name");
 }

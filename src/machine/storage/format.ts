@@ -7,6 +7,9 @@
  *
  * A store keeps its tables until `murmur upgrade-store` copies it (upgrade.ts). Backups have the table of format 1: they are
  * written once and in order, so they gain nothing from the second table.
+ *
+ * The format is SQLite's `user_version`. While a store needs its redo log, that number is higher by the *mark*. So a
+ * release that knows no log takes the store for one of a later format, and refuses it.
  */
 import type Sqlite from "better-sqlite3";
 import { PREVIOUS_VERSION } from "../../core/membership/cluster-version.js";
@@ -27,13 +30,31 @@ export const NEWEST_FORMAT: number = Math.max(...NEW_DATA.map(({ format }) => fo
 const ROWS = "CREATE TABLE rows (key BLOB PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID";
 const LARGE = "CREATE TABLE large (id INTEGER PRIMARY KEY, key BLOB NOT NULL, value BLOB NOT NULL)";
 
+const REDO_MARK = 1000;
+
 export function formatOf(connection: Sqlite.Database): number {
-  return Number(connection.pragma("user_version", { simple: true }));
+  return userVersionOf(connection) - (hasRedoMark(connection) ? REDO_MARK : 0);
 }
 
 /** Gives a file this format, unless it has a higher one. Its tables stay as they are. */
 export function raiseFormat(connection: Sqlite.Database, format: number): void {
-  if (format > formatOf(connection)) connection.pragma(`user_version = ${format}`);
+  if (format > formatOf(connection)) setUserVersion(connection, format, hasRedoMark(connection));
+}
+
+export function hasRedoMark(connection: Sqlite.Database): boolean {
+  return userVersionOf(connection) > REDO_MARK;
+}
+
+export function setRedoMark(connection: Sqlite.Database, hasMark: boolean): void {
+  setUserVersion(connection, formatOf(connection), hasMark);
+}
+
+function userVersionOf(connection: Sqlite.Database): number {
+  return Number(connection.pragma("user_version", { simple: true }));
+}
+
+function setUserVersion(connection: Sqlite.Database, format: number, hasMark: boolean): void {
+  connection.pragma(`user_version = ${format + (hasMark ? REDO_MARK : 0)}`);
 }
 
 /** Gives a file the format that the entries need which were copied into it. */

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import type { Storage } from "../../core/ports.js";
 import { errorCode, openErrorOf, StorageOpenError } from "./errors.js";
 import { checkFormat, connectReader, openLock } from "./open.js";
-import { Table } from "./table.js";
+import { openSnapshot } from "./redo/snapshot.js";
 
 type Read<Result> = (storage: Pick<Storage, "durable" | "scan">) => Result;
 
@@ -41,11 +41,11 @@ function inspect<Result>(dir: string, read: Read<Result>): Inspection<Result> {
   accessSync(file, constants.R_OK);
   using reader = connectReader(file);
   if (checkFormat(reader, file).isNew) return { kind: "new" };
-  const table = new Table(reader);
+  const { entries } = openSnapshot(reader);
   const result = read({
-    durable: (key) => table.get(key),
+    durable: (key) => entries.get(key),
     scan: (from, to, rowsMax, bytesMax = Number.POSITIVE_INFINITY, order = undefined) =>
-      table.scan(from, to, rowsMax, bytesMax, order),
+      entries.scan(from, to, rowsMax, bytesMax, order),
   });
   return { kind: "read", result };
 }

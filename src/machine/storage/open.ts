@@ -4,6 +4,7 @@
  *     <dir>/store.db       the entries, in WAL mode: see format.ts
  *     <dir>/store.db-wal   the write-ahead log: commits since the last checkpoint
  *     <dir>/store.db-shm   the index of the WAL
+ *     <dir>/store.db-redo  the redo log: the latest groups, also those that SQLite has not committed: see redo/
  *     <dir>/lock.db        an empty database, locked while the process runs; its size is a mark: see suspect-mark.ts
  *     <dir>/store.db-name  the identity of a store that was copied into new files: see files.ts
  *     <dir>/store.db.salvaged   a new file that is not complete yet: see files.ts
@@ -11,8 +12,8 @@
  * The lock is a lock of the kernel, taken by SQLite, so it ends with the process, even after kill -9. It has a file of
  * its own, because an exclusive lock of store.db would block this node's second connection too.
  *
- * SQLite reads the WAL that a killed process left as committed, though it may never have been synced. So the WAL is
- * synced here, before any response depends on it. The directory is synced too, so that no file loses its name.
+ * The logs that a killed process has left count as durable, though they may never have been synced. So they are synced
+ * here, before any response depends on them. The directory is synced too, so that no file loses its name.
  */
 import {
   accessSync,
@@ -23,6 +24,7 @@ import {
   fstatSync,
   mkdirSync,
   openSync,
+  rmSync,
   statSync,
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
@@ -31,13 +33,14 @@ import type { Log } from "../../core/ports.js";
 import { PRIVATE_DIRECTORY } from "../system/private-paths.js";
 import { diskBroken, errorCode, IS_DAMAGED, isFailedSync, openErrorOf, StorageOpenError } from "./errors.js";
 import { FilePlaces } from "./file-places.js";
-import { identityOf, removeCopy, syncDirectory, syncFile } from "./files.js";
+import { removeCopy, shareOwner, syncDirectory, syncFile } from "./files.js";
 import {
   APPLICATION_ID,
   choosePages,
   createTables,
   FIRST_FORMAT,
   formatOf,
+  hasRedoMark,
   NEW_STORE_FORMAT,
   NEWEST_FORMAT,
   raiseFormatForEntries,
@@ -67,10 +70,10 @@ export interface StoreFiles {
   readonly databaseFile: number;
   /** A file descriptor of the WAL's index, closed as late for the same reason. */
   readonly indexFile: number;
-  /** See `Storage.identity`. */
-  readonly identity: string;
+  /** A file descriptor of the redo log, which is empty until the log is begun. */
+  readonly redoFile: number;
   readonly pageBytes: number;
-  /** Tells whether the paths of store.db and its WAL still lead to these files. */
+  /** Tells whether the paths of store.db and its two logs still lead to these files. */
   readonly places: FilePlaces;
 }
 
@@ -85,6 +88,12 @@ const READER_BUSY_MS_MAX = 10_000;
 const INDEX_PART_BYTES = 32 * 1024;
 const INDEX_PART_FRAMES = 4096;
 
+/**
+ * Only a transaction of more pages writes to the WAL before its commit. The open one never has so many, so that a read
+ * cannot fail on a full disk by making room in the cache.
+ */
+const UNSPILLED_PAGES_MAX = 16_384;
+
 /** Opens `dir`. The file of the WAL keeps a size of up to `walFileBytes`. Throws `StorageOpenError`. */
 export function openFiles(dir: string, walFileBytes: number, log?: Log): StoreFiles {
   const path = resolve(dir);
@@ -94,7 +103,7 @@ export function openFiles(dir: string, walFileBytes: number, log?: Log): StoreFi
     const lock = lockDirectory(path);
     undo.push(() => lock.close());
     removeCopy(file);
-    syncLeftWal(file);
+    syncLeftLogs(file);
     renewIfSuspect(file, log);
     const writer = connect(file);
     undo.push(() => closeLast(writer));
@@ -102,6 +111,11 @@ export function openFiles(dir: string, walFileBytes: number, log?: Log): StoreFi
     writer.pragma(`journal_size_limit = ${walFileBytes}`);
     const walFile = openSync(`${file}-wal`, "r+");
     undo.push(() => closeSync(walFile));
+    const redoFile = openRedoFile(file);
+    undo.push(() => {
+      if (fstatSync(redoFile).size === 0) rmSync(`${file}-redo`);
+      closeSync(redoFile);
+    });
     syncDirectory(path);
     const databaseFile = openSync(file, "r+");
     undo.unshift(() => closeSync(databaseFile));
@@ -109,8 +123,8 @@ export function openFiles(dir: string, walFileBytes: number, log?: Log): StoreFi
     undo.unshift(() => closeSync(indexFile));
     const pageBytes = Number(writer.pragma("page_size", { simple: true }));
     reserveIndex(indexFile, walFileBytes / pageBytes);
-    const places = new FilePlaces({ [file]: databaseFile, [`${file}-wal`]: walFile });
-    return { file, lock, writer, walFile, databaseFile, indexFile, identity: identityOf(file), pageBytes, places };
+    const places = new FilePlaces({ [file]: databaseFile, [`${file}-wal`]: walFile, [`${file}-redo`]: redoFile });
+    return { file, lock, writer, walFile, databaseFile, indexFile, redoFile, pageBytes, places };
   } catch (error) {
     if (isFailedSync(error)) markSuspect(file);
     for (const callback of undo.reverse()) callback();
@@ -119,16 +133,28 @@ export function openFiles(dir: string, walFileBytes: number, log?: Log): StoreFi
 }
 
 /** Closes all files but the lock. No other connection of this process may be open. */
-export function closeFiles({ writer, walFile, databaseFile, indexFile }: StoreFiles): void {
+export function closeFiles(files: StoreFiles): void {
+  const { file, writer, walFile, databaseFile, indexFile, redoFile, places } = files;
+  // If a file is not in its place, the log at that path may be another store's.
+  const isLogSpare = !hasRedoMark(writer) && places.missing() === undefined;
   // Closing the last connection removes the WAL.
   closeLast(writer);
-  for (const file of [walFile, databaseFile, indexFile]) closeSync(file);
+  for (const descriptor of [walFile, databaseFile, indexFile, redoFile]) closeSync(descriptor);
+  if (isLogSpare) rmSync(`${file}-redo`);
 }
 
-/** Syncs the WAL of the former process. This also reports a failure of the disk that no earlier sync has reported. */
-function syncLeftWal(file: string): void {
+function openRedoFile(file: string): number {
+  const path = `${file}-redo`;
+  if (existsSync(path)) return openSync(path, "r+");
+  const descriptor = openSync(path, "wx+");
+  shareOwner(file, path);
+  return descriptor;
+}
+
+/** Syncs the logs of the former process. This also reports a failure of the disk that no earlier sync has reported. */
+function syncLeftLogs(file: string): void {
   try {
-    if (existsSync(`${file}-wal`)) syncFile(`${file}-wal`);
+    for (const log of [`${file}-wal`, `${file}-redo`]) if (existsSync(log)) syncFile(log);
   } catch (error) {
     if (!isFailedSync(error)) throw error;
     markSuspect(file);
@@ -167,7 +193,7 @@ export function openLock(file: string): Connection {
  * Opens a connection to a store.
  *
  * `synchronous = NORMAL`: SQLite syncs only where a power cut could damage the database, that is around a checkpoint
- * and when the WAL starts again (half a millisecond once in `walBytesMax`). The engine syncs the commits. Automatic
+ * and when the WAL starts again (half a millisecond once in `walBytesMax`). The engine syncs what it needs. Automatic
  * checkpoints are off, because they would block the event loop. `fullfsync` is for macOS, where a plain sync leaves the
  * data in the cache of the drive.
  */
@@ -230,6 +256,7 @@ function prepare(writer: Connection, file: string): void {
   writer.pragma("cell_size_check = ON");
   // A statement of several rows keeps a journal of its pages, which must not need a folder for temporary files.
   writer.pragma("temp_store = MEMORY");
+  writer.pragma(`cache_spill = ${UNSPILLED_PAGES_MAX}`);
   if (isNew) createTables(writer, NEW_STORE_FORMAT);
   // Creates the WAL, which a file that was written by VACUUM INTO does not have yet.
   else writer.exec("SELECT 1 FROM sqlite_schema");

@@ -12,7 +12,7 @@
  */
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
-import type { StoreEntry } from "../../core/ports.js";
+import type { StoreEntry, Write } from "../../core/ports.js";
 import { readSlice } from "../../core/replica/slice.js";
 import { ALL_RECORDS, isSoundRecord } from "../../core/replica/storage-keys.js";
 import { compareBytes, NO_BYTES } from "../../util/bytes.js";
@@ -22,11 +22,18 @@ import { damageOf, diskBroken, errorCode, hasNoRoom } from "./errors.js";
 import { copyOf, putInPlace, removeCopy, syncDirectory } from "./files.js";
 import { formatOf, hasLargeTable, raiseFormat, tableFormatOf } from "./format.js";
 import { type Connection, connect, writeStore } from "./open.js";
+import { POSITION_KEY } from "./redo/position.js";
 import { checkSameSqlite } from "./sqlite-library.js";
 import { Table } from "./table.js";
 
 /** The number of copied rows, or the error. */
 export type RebuildResult = { readonly rows: number } | { readonly error: string };
+
+export interface RebuildOrder {
+  readonly file: string;
+  /** The writes of the redo log that SQLite could not commit. The new file has them, and needs no log. */
+  readonly unapplied: readonly Write[];
+}
 
 const THREAD = new ThreadFile(
   new URL("./rebuild-worker.js", import.meta.url),
@@ -36,10 +43,10 @@ const THREAD = new ThreadFile(
 const STEP = { rowsMax: 256, bytesMax: 4 * 1024 * 1024 };
 
 /** Copies the rows in a worker thread. Nothing may be written meanwhile. */
-export function copyInThread(file: string, onCopied: (copied: RebuildResult) => void): void {
+export function copyInThread(order: RebuildOrder, onCopied: (copied: RebuildResult) => void): void {
   let copied: RebuildResult | undefined;
   THREAD.start<RebuildResult>(
-    { workerData: file },
+    { workerData: order },
     {
       onMessage: (message) => {
         copied = message;
@@ -63,17 +70,17 @@ export function replaceWithCopy(file: string): boolean {
 }
 
 /** Copies all readable rows; returns their number. An incomplete copy is removed, so that it takes no space. */
-export function copyRows(file: string): number {
+export function copyRows({ file, unapplied }: RebuildOrder): number {
   removeCopy(file);
   try {
-    return copyInto(copyOf(file), file);
+    return copyInto(copyOf(file), file, unapplied);
   } catch (error) {
     removeCopy(file);
     throw error;
   }
 }
 
-function copyInto(target: string, file: string): number {
+function copyInto(target: string, file: string, unapplied: readonly Write[]): number {
   using from = connect(file);
   const write = (to: Connection) => {
     const copy = new RowCopier(from, to);
@@ -82,6 +89,7 @@ function copyInto(target: string, file: string): number {
       copy.search();
     }
     copy.takeLostValues();
+    for (const write of unapplied) copy.apply(write);
     // The record that gave the store its format may be among the lost ones.
     raiseFormat(to, formatOf(from));
     return copy.rows;
@@ -144,6 +152,12 @@ export class RowCopier {
     if (!this.each("large ORDER BY id ASC", take)) this.each("large ORDER BY id DESC", take);
   }
 
+  /** Writes over what was copied. */
+  apply({ key, value }: Write): void {
+    this.rows += Number(value !== undefined) - Number(this.to.get(key) !== undefined);
+    this.to.put(key, value);
+  }
+
   /** Walks through a table. Returns false if an unreadable page ended the walk. */
   private each(source: string, onEntry: (entry: Entry) => void): boolean {
     const isComplete = this.read(() => {
@@ -185,6 +199,7 @@ export class RowCopier {
 
   /** Copies a row, and returns it. A damaged tree may have two rows of one key: the one with a valid checksum is kept. */
   private take({ key, value }: Entry): Entry {
+    if (key === POSITION_KEY) return { key, value };
     const isId = typeof value === "number" && key instanceof Uint8Array;
     const row = { key, value: isId ? this.read(() => this.largeValue?.get(value, key)) : value };
     if (!areBytes(row)) {

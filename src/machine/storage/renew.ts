@@ -4,7 +4,7 @@
  * Syncing the old files again, or writing them again in place, is not enough: a file system may report success and
  * still have holes after a power cut. New files get new blocks on the disk.
  *
- * The WAL is copied first, then the database. The WAL is only reused after a successful sync of the database. So with
+ * The two logs are copied first, then the database. The WAL is only reused after a successful sync of the database. So with
  * the complete WAL both databases are correct: the old one, whatever is missing on disk, and its copy, to which the WAL
  * may be applied once more. A crash at any point leaves such a pair and the mark, and the next start does all this
  * again.
@@ -29,7 +29,7 @@ export function renewIfSuspect(file: string, log: Log | undefined): void {
   log?.warn(
     "the disk failed under the last process, and may lack data that can still be read from memory; copying the store into new files first",
   );
-  const bytes = renew(file, "-wal") + renew(file, "");
+  const bytes = renew(file, "-redo") + renew(file, "-wal") + renew(file, "");
   clearSuspect(file);
   const seconds = Math.round(performance.now() - startMs) / 1000;
   log?.info("the store was copied into new files, and is now completely on disk", { bytes, seconds });
@@ -43,7 +43,7 @@ function renew(file: string, suffix: Suffix): number {
   try {
     // Checked before copying, so that the disk is not filled up to find out.
     if ((fileSystemOf(dirname(file))?.freeBytes ?? size) < size) throw noRoom(file, size);
-    copy(file + suffix, copyOf(file, suffix), { pageBytes: pageBytesOf(file), mayLackPages: suffix === "" });
+    copy(file + suffix, copyOf(file, suffix), { pageBytes: pageBytesOf(file), mayLackPages: suffix !== "-wal" });
     if (suffix === "") shareIdentity(file);
   } catch (error) {
     removeCopy(file);
@@ -72,7 +72,7 @@ interface CopyOptions {
   readonly pageBytes: number;
   /**
    * Replaces an unreadable page with an empty one. In the database the store finds that as damage, and gets the records
-   * from other replicas. In the WAL it would look like the end, so there an unreadable page is an error.
+   * from other replicas. So it does in the redo log. In the WAL it would look like the end, so there an unreadable page is an error.
    */
   readonly mayLackPages: boolean;
 }

@@ -1,7 +1,7 @@
 /**
  * The port Storage on SQLite, with group commit.
  *
- * Commits that come while the disk is busy are collected in the next group: one transaction and one sync for all of
+ * Commits that come while the disk is busy are collected in the next group: one append and one sync for all of
  * them. The more writers there are, the more share the cost of a sync. Of several writes to one key in a group only the
  * last is kept: a group is atomic, so the others are never visible.
  *
@@ -29,6 +29,7 @@ import { newGate } from "./read-ahead/gate.js";
 import { ReadAhead } from "./read-ahead/read-ahead.js";
 import { ReadTimer } from "./read-ahead/read-timer.js";
 import { copyInThread, replaceWithCopy } from "./rebuild.js";
+import { redoBytesMax } from "./redo/open-transaction.js";
 import { SAMPLE_MS, SyncWatch } from "./sync-watch.js";
 import { WriteTable } from "./write-table.js";
 import { WriteWatch } from "./write-watch.js";
@@ -52,6 +53,8 @@ interface OpenOptions {
   /** The logger for lines about a full or slow disk, and about steps that take long. */
   readonly log?: Log;
   readonly meter?: Meter;
+  /** See `World.bootId`. */
+  readonly bootId?: string;
   /** How many stores share the disk, this one included. Default 1. */
   readonly stores?: number;
   /**
@@ -65,18 +68,19 @@ interface OpenOptions {
 
 /** Opens or creates the store in `dir`, and locks it. Throws `StorageOpenError`. */
 export function openStorage(options: OpenOptions): SqliteStorage {
-  const { durability, log, meter, stores = 1 } = options;
+  const { durability, bootId, log, meter, stores = 1 } = options;
   const dir = realDirectory(options.dir);
   const limits = limitsOnDisk(dir, options.limits, stores);
   const file = join(dir, "store.db");
   const gate = newGate();
   const open = () => {
-    const engine = new WalEngine(dir, durability, limits, gate, log);
+    const engine = new WalEngine(dir, { durability, limits, gate, bootId, log });
     if (options.isLongLived) engine.startThread();
     return engine;
   };
   const ahead = new ReadAhead({ file, gate, threadsMax: limits.readThreadsMax, log, meter });
-  const room = new DiskRoom(dir, limits, (stores - 1) * HELD_AT_LIMITS * limits.walBytesMax, log, meter);
+  const logsBytesMax = HELD_AT_LIMITS * limits.walBytesMax + redoBytesMax(limits.walBytesMax);
+  const room = new DiskRoom(dir, limits, (stores - 1) * logsBytesMax, log, meter);
   const syncs = new SyncWatch(log, meter, options.sharesThreads ? new PoolProbe(log) : undefined);
   const writes = new WriteWatch(dir, log, meter);
   return new SqliteStorage(open(), ahead, limits, { file, open, room, syncs, writes, log });
@@ -130,6 +134,8 @@ export class SqliteStorage implements Storage {
   private readonly syncSampler: NodeJS.Timeout | undefined;
   /** Set while the work of `timeCommits` runs. */
   private onTimed: OnTimed | undefined;
+  /** See `keepFileCurrent`. */
+  private isFileWanted: (() => boolean) | undefined;
   private readonly known = new KnownValues();
   private readonly getTimer = new ReadTimer();
   private readonly scanTimer = new ReadTimer();
@@ -248,6 +254,11 @@ export class SqliteStorage implements Storage {
   rebuild(onDone: (entries: number | undefined) => void): void {
     assert(this.onRebuilt === undefined, "one rebuild at a time");
     this.onRebuilt = onDone;
+  }
+
+  keepFileCurrent(isWanted: () => boolean): boolean {
+    this.isFileWanted = isWanted;
+    return this.engine.commit().length === 0;
   }
 
   get file(): string | undefined {
@@ -375,6 +386,7 @@ export class SqliteStorage implements Storage {
 
   private onWritten(error: StorageError | undefined): void {
     this.store?.syncs.onEnd();
+    if (this.isFileWanted?.()) this.engine.commit();
     const written = this.groups[0];
     written?.timer?.start();
     const done = error === undefined ? this.groups.splice(0, 1) : this.groups.splice(0);
@@ -466,7 +478,7 @@ export class SqliteStorage implements Storage {
       setImmediate(() => finish(undefined));
       return;
     }
-    copyInThread(store.file, (copied) => {
+    copyInThread({ file: store.file, unapplied: this.engine.commit() }, (copied) => {
       if ("error" in copied) {
         store.log?.warn("the records could not be copied into a new file", { file: store.file, error: copied.error });
         return finish(undefined);

@@ -29,14 +29,6 @@ const SMALL_BYTES_MAX = 256;
 
 /** Small rows share a statement, because each run of one costs more than a row. */
 const STATEMENT_ROWS_MAX = 16;
-/**
- * Within a transaction, a statement of several rows copies each page that it changes into a journal. A statement that is
- * a transaction by itself does not. From so many rows on, that is worth the file locks of ending the snapshot.
- */
-const WHOLE_ROWS_MIN = 8;
-const WHOLE_ROWS_MAX = 128;
-/** A lone write has its row, the head of the change log, and now and then a full page of that log. */
-const LONE_ROWS_MAX = 3;
 
 /** Within a snapshot, SQLite does not wait for another process's lock, and refuses all writes once a read has met damage. */
 const UNFIT_SNAPSHOT = /^SQLITE_(BUSY|CORRUPT)/;
@@ -49,6 +41,9 @@ export const JOINED = `(SELECT key, CASE typeof(value)
 /** SQLite takes the length of a column from the head of its row. For an expression like `JOINED` it would read the value. */
 const JOINED_SIZE = `CASE typeof(value)
   WHEN 'integer' THEN (SELECT length(value) FROM large WHERE id = rows.value) ELSE length(value) END`;
+
+/** Entries that can be read: see `Table.get` and `Table.scan`. */
+export type Entries = Pick<Table, "get" | "scan">;
 
 /**
  * The rows in a file of any format, through one connection.
@@ -76,9 +71,6 @@ export class Table {
   private readonly walState;
   private readonly pageCount;
   private readonly freePageCount;
-  /** The number of the get, counted from now, that opens the transaction; 0 if none does. See `openLazily`. */
-  private getsUntilBegin = 0;
-  private wasLastWriteLone = false;
 
   /** `scanned` is the SQL expression that a scan returns as the value of a row. */
   constructor(
@@ -110,8 +102,6 @@ export class Table {
   /** A copy of the value, or undefined when there is no such row. Throws `StorageDamage`, as `scan` does. */
   get(key: Uint8Array): Uint8Array | undefined {
     try {
-      if (this.getsUntilBegin === 1) this.beginNow();
-      else if (this.getsUntilBegin > 1) this.getsUntilBegin--;
       return soundBytes(this.getValue.get(key));
     } catch (error) {
       throw damageOf(error);
@@ -123,7 +113,6 @@ export class Table {
     if (keys.length > KEYS_MAX)
       return this.getSmall(keys.slice(0, KEYS_MAX)).concat(this.getSmall(keys.slice(KEYS_MAX)));
     try {
-      if (this.getsUntilBegin > 0) this.beginNow();
       return this.packedGets.read(keys);
     } catch (error) {
       // The gets that follow meet the same damage, and report it for the right key.
@@ -147,7 +136,6 @@ export class Table {
   scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax: number, order?: ScanOrder): StoreEntry[] {
     const isDescending = order === "descending";
     try {
-      if (this.getsUntilBegin > 0) this.beginNow();
       const rows: StoreEntry[] = [];
       let bytes = 0;
       const packed = this.packed?.read(from, to, rowsMax, bytesMax, order);
@@ -172,7 +160,6 @@ export class Table {
   /** See `Storage.scanDigests`. */
   scanDigests(from: Uint8Array, to: Uint8Array, rowsMax: number, order?: ScanOrder): Uint8Array | undefined {
     try {
-      if (this.getsUntilBegin > 0) this.beginNow();
       return this.packed?.digests(from, to, rowsMax, order);
     } catch (error) {
       // The scan that follows meets the same damage, and reports it.
@@ -188,44 +175,55 @@ export class Table {
     this.touch.get();
   }
 
-  /**
-   * As `open`, for the one connection that writes, whose reads see the newest state with or without a snapshot.
-   *
-   * A lone write is one get and one statement, for which BEGIN and COMMIT cost more than the file locks that they save.
-   * So after such a write, only the second get opens the transaction.
-   */
+  /** As `open`, but the snapshot is taken by the next statement. */
   openLazily(): void {
     this.close();
-    if (this.wasLastWriteLone) this.getsUntilBegin = 2;
-    else this.begin.run();
-  }
-
-  private beginNow(): void {
-    this.getsUntilBegin = 0;
     this.begin.run();
   }
 
   /** Ends the snapshot, so that checkpoints can pass it. Rolls back writes that are not committed. */
   close(): void {
-    this.getsUntilBegin = 0;
     // COMMIT is not used here, because it would fail again if a read has met damage.
     if (this.connection.inTransaction) this.rollback.run();
   }
 
   /**
-   * Writes the rows in one transaction. The operating system then has the bytes; the disk only after a sync. A key with
-   * `replacesBytesMax` must come only once, because such rows are not written in order.
+   * Writes the rows in one transaction, together with what `alsoWrite` writes. The operating system then has the bytes;
+   * the disk only after a sync. A key with `replacesBytesMax` must come only once, because such rows are not written in
+   * order.
    */
-  apply(writes: readonly Write[]): StorageError | undefined {
-    const isOneStatement = writes.length <= WHOLE_ROWS_MAX && writes.every(isSmallReplacement);
-    this.wasLastWriteLone = isOneStatement && writes.length <= LONE_ROWS_MAX;
-    if (isOneStatement && writes.length >= WHOLE_ROWS_MIN) this.close();
-    const rowsMax = isOneStatement ? WHOLE_ROWS_MAX : STATEMENT_ROWS_MAX;
-    const error = this.transact(() => this.putAll(writes, this.large, rowsMax), isOneStatement);
+  apply(writes: readonly Write[], alsoWrite?: () => void): StorageError | undefined {
+    const writeWith = (large: LargeValues | undefined) => () => {
+      this.putAll(writes, large);
+      alsoWrite?.();
+    };
+    const error = this.transact(writeWith(this.large));
     if (this.large === undefined || error?.isDamage !== true) return error;
     // A repair must not fail because the old value cannot be read. So the rows are written once more, as in format 1.
     // The large values that they had stay in the file until a rebuild.
-    return this.transact(() => this.putAll(writes, undefined));
+    return this.transact(writeWith(undefined));
+  }
+
+  /** As `apply`, but leaves the transaction open. An error rolls it back, with all that was staged before. */
+  stage(writes: readonly Write[]): StorageError | undefined {
+    try {
+      if (!this.connection.inTransaction) this.beginWrite.run();
+      this.putAll(writes, this.large);
+      return undefined;
+    } catch (error) {
+      return this.rollBackAfter(error);
+    }
+  }
+
+  /** Commits what was staged, together with what `alsoWrite` writes. An error rolls it all back. */
+  commitStaged(alsoWrite: () => void): StorageError | undefined {
+    try {
+      alsoWrite();
+      this.commit.run();
+      return undefined;
+    } catch (error) {
+      return this.rollBackAfter(error);
+    }
   }
 
   /** Writes one row, or deletes it, within the caller's transaction. */
@@ -233,7 +231,7 @@ export class Table {
     this.putWith(this.large, key, value);
   }
 
-  private putAll(writes: readonly Write[], large: LargeValues | undefined, rowsMax = STATEMENT_ROWS_MAX): void {
+  private putAll(writes: readonly Write[], large: LargeValues | undefined): void {
     let keysAndValues: Uint8Array[] = [];
     for (const write of writes) {
       const { key, value, format } = write;
@@ -241,7 +239,7 @@ export class Table {
       if (isSmallReplacement(write)) keysAndValues.push(key, write.value);
       else this.putWith(large, key, value);
 
-      if (keysAndValues.length < 2 * rowsMax) continue;
+      if (keysAndValues.length < 2 * STATEMENT_ROWS_MAX) continue;
       this.replaceRows(keysAndValues);
       keysAndValues = [];
     }
@@ -275,22 +273,23 @@ export class Table {
     return { all: this.pageCount.get() ?? 0, free: this.freePageCount.get() ?? 0 };
   }
 
-  /**
-   * Writes within the open snapshot if there is one, because ending it and taking another costs file locks. Without one,
-   * a single statement is a transaction by itself.
-   */
-  private transact(change: () => void, isOneStatement = false): StorageError | undefined {
+  /** Writes within the open snapshot if there is one, because ending it and taking another costs file locks. */
+  private transact(change: () => void): StorageError | undefined {
     const hasSnapshot = this.connection.inTransaction;
     try {
-      if (!hasSnapshot && !isOneStatement) this.beginWrite.run();
+      if (!hasSnapshot) this.beginWrite.run();
       change();
-      if (hasSnapshot || !isOneStatement) this.commit.run();
+      this.commit.run();
       return undefined;
     } catch (error) {
-      this.close();
-      if (hasSnapshot && UNFIT_SNAPSHOT.test(errorCode(error))) return this.transact(change);
-      return commitErrorOf(this.connection.name, error);
+      const failure = this.rollBackAfter(error);
+      return hasSnapshot && UNFIT_SNAPSHOT.test(errorCode(error)) ? this.transact(change) : failure;
     }
+  }
+
+  private rollBackAfter(error: unknown): StorageError {
+    this.close();
+    return commitErrorOf(this.connection.name, error);
   }
 
   /** The number of frames in the WAL. Only to be called without an open snapshot. */

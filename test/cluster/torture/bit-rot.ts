@@ -3,9 +3,9 @@ import { closeSync, existsSync, openSync, readSync, statSync, writeSync } from "
 import { join } from "node:path";
 import { below, pick, type Random } from "../../../src/util/seeded-random.js";
 
-/** Flips one bit of the database or of its log. Returns which. */
+/** Flips one bit of the database or of its logs. Returns which. */
 export function flipBit(random: Random, dir: string): string {
-  const files = ["store.db", "store.db-wal"].map((name) => join(dir, name));
+  const files = ["store.db", "store.db-wal", "store.db-redo"].map((name) => join(dir, name));
   const file = pick(
     random,
     files.filter((each) => existsSync(each) && statSync(each).size > 0),

@@ -1,5 +1,5 @@
 /**
- * The bytes of SQLite's log: where it ends, and which frames a loss of power may take.
+ * The bytes of a store's logs: where they end, and what a loss of power may take. For the redo log see redo/records.ts.
  *
  *     store.db-wal   header of 32 bytes (page size at 8, salts at 16), then frames: a header of 24 bytes (salts at 8) and a page
  *     store.db-shm   index: number of frames at 16, salts at 32, frames that a checkpoint has begun to copy at 128
@@ -7,6 +7,7 @@
  * The index is a file in shared memory, so what a killed process wrote last can be read afterwards. (The formats are
  * SQLite's: fileformat2.html section 4, and walformat.html.)
  */
+import { crc32 } from "node:zlib";
 
 export const LOG_HEADER_BYTES = 32;
 const FRAME_HEADER_BYTES = 24;
@@ -55,6 +56,31 @@ export function framesOfLog(log: Buffer): number {
     frames++;
   }
   return frames;
+}
+
+export interface RedoRecord {
+  readonly number: number;
+  readonly start: number;
+  readonly end: number;
+}
+
+const REDO_NAME_BYTES = 8;
+const REDO_HEAD_BYTES = 20;
+
+export function redoNameOf(redo: Buffer): string {
+  return redo.toString("hex", 0, REDO_NAME_BYTES);
+}
+
+/** The sound records of a redo log, with its header, in the order of their numbers. */
+export function redoRecordsOf(redo: Buffer): RedoRecord[] {
+  const name = redo.subarray(0, REDO_NAME_BYTES);
+  const records: RedoRecord[] = [];
+  for (let start = 0; start >= 0 && start + REDO_HEAD_BYTES <= redo.length; start = redo.indexOf(name, start + 1)) {
+    const end = start + REDO_HEAD_BYTES + redo.readUInt32BE(start + 16) + 4;
+    if (end > redo.length || crc32(redo.subarray(start, end - 4)) !== redo.readUInt32BE(end - 4)) continue;
+    records.push({ number: Number(redo.readBigUInt64BE(start + REDO_NAME_BYTES)), start, end });
+  }
+  return records.sort((a, b) => a.number - b.number);
 }
 
 function saltsAt(bytes: Buffer, offset: number): string {

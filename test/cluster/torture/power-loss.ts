@@ -1,21 +1,58 @@
 /**
- * Simulates a loss of power after a node was killed: bytes of its log that were not synced are cut off or
+ * Simulates a loss of power after a node was killed: bytes of its two logs that were not synced are cut off or
  * overwritten.
  *
  * Synced bytes stay. How far the log was synced is known from the notes of synced.ts, and from SQLite's index: a
  * checkpoint syncs the frames that it copies.
  */
-import { closeSync, existsSync, ftruncateSync, openSync, readFileSync, rmSync, writeSync } from "node:fs";
+import {
+  closeSync,
+  existsSync,
+  ftruncateSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+  writeSync,
+} from "node:fs";
 import { join } from "node:path";
 import { below, happens, type Random } from "../../../src/util/seeded-random.js";
-import { foldedFrames, frameBytesOf, framesOfLog, LOG_HEADER_BYTES, markOfIndex, saltsOfLog } from "./log-files.js";
-import { readNote } from "./synced.js";
+import {
+  foldedFrames,
+  frameBytesOf,
+  framesOfLog,
+  LOG_HEADER_BYTES,
+  markOfIndex,
+  redoNameOf,
+  redoRecordsOf,
+  saltsOfLog,
+} from "./log-files.js";
+import { readNote, readRedoNote } from "./synced.js";
 
 /** Disks lose whole blocks. */
 const BLOCK_BYTES = 512;
 
-/** Damages the end of the log in `dir` that was not synced. Returns its length in bytes. */
+/** Damages what was not synced of the logs in `dir`. Returns its length in bytes. */
 export function losePower(random: Random, dir: string, noteFile: string): number {
+  return damageRedoLog(random, join(dir, "store.db-redo"), noteFile) + damageWal(random, dir, noteFile);
+}
+
+function damageRedoLog(random: Random, file: string, noteFile: string): number {
+  if (!existsSync(file)) return 0;
+  const redo = readFileSync(file);
+  const note = readRedoNote(noteFile);
+  const syncedNumber = note?.name === redoNameOf(redo) ? note.number : -1;
+  const unsynced = redoRecordsOf(redo).filter(({ number }) => number > syncedNumber);
+  for (const { start, end } of unsynced) {
+    if (!happens(random, Math.max(0.1, 0.7 / unsynced.length))) continue;
+    const from = start + below(random, end - start);
+    garbage(random, Math.min(BLOCK_BYTES, end - from)).copy(redo, from);
+  }
+  writeFileSync(file, redo, { flag: "r+" });
+  return unsynced.reduce((sum, { start, end }) => sum + end - start, 0);
+}
+
+function damageWal(random: Random, dir: string, noteFile: string): number {
   const file = join(dir, "store.db-wal");
   const indexFile = join(dir, "store.db-shm");
   if (!existsSync(file)) return 0;

@@ -2,8 +2,8 @@
 import { join } from "node:path";
 import { type NodeId, StorageDamage, type StoreEntry } from "../../../src/core/ports.js";
 import { ALL_RECORDS, stateOfRecord } from "../../../src/core/replica/storage-keys.js";
+import { openSnapshot } from "../../../src/machine/storage/redo/snapshot.js";
 import { loadSqlite } from "../../../src/machine/storage/sqlite-library.js";
-import { Table } from "../../../src/machine/storage/table.js";
 import { differingRecord } from "../../../src/sim/invariants.js";
 import type { TorturedCluster } from "./cluster.js";
 
@@ -39,7 +39,7 @@ function rowsOf(dataDir: string): StoreEntry[] {
   const Database = loadSqlite();
   const database = new Database(join(dataDir, "store.db"), { readonly: true });
   try {
-    return new Table(database).scan(
+    return openSnapshot(database).entries.scan(
       ALL_RECORDS.from,
       ALL_RECORDS.to,
       Number.MAX_SAFE_INTEGER,

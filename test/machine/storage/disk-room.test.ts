@@ -14,7 +14,7 @@ const RESERVE_BYTES = Math.min(DEFAULT_LIMITS.diskReserveBytes, (blocks * bsize)
 /** The files of a store that leave about so much free room on this disk, of which `inPages` is within the database. */
 function leaving(bytes: number, inPages = 0) {
   const growthBytes = statfsSync(tmpdir()).bavail * bsize - (bytes - inPages);
-  return { databaseBytes: 0, walBytes: 0, freeBytes: inPages, growthBytes };
+  return { databaseBytes: 0, logBytes: 0, freeBytes: inPages, growthBytes };
 }
 
 test("each state of the disk is logged once, with the folder, the free bytes and the remedy", () => {

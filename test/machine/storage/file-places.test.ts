@@ -31,6 +31,7 @@ const LOSSES: Readonly<Record<string, (dir: string) => void>> = {
   "the folder is deleted": (dir) => rmSync(dir, { recursive: true }),
   "the database is deleted": (dir) => rmSync(join(dir, "store.db")),
   "the WAL is deleted": (dir) => rmSync(join(dir, "store.db-wal")),
+  "the redo log is deleted": (dir) => rmSync(join(dir, "store.db-redo")),
   "the database is replaced": (dir) =>
     renameSync(join(createStore(`${dir}.other`, NEW_STORE_FORMAT), "store.db"), join(dir, "store.db")),
 };
@@ -104,7 +105,8 @@ describe("open files", { concurrency: true, skip: process.platform === "win32" }
 
 test("a trial writes its bytes into the WAL, and leaves no entry", async () => {
   for (const format of FORMATS) {
-    const engine = new WalEngine(createStore(join(root, `trial ${format}`), format), "group", TIGHT_LIMITS, newGate());
+    const dir = createStore(join(root, `trial ${format}`), format);
+    const engine = new WalEngine(dir, { durability: "group", limits: TIGHT_LIMITS, gate: newGate() });
     assert.equal(await new Promise((resolve) => engine.tryWrite(100_000, resolve)), undefined);
     assert.ok(engine.walBytes() > 100_000);
     assert.deepEqual(engine.scan(text(""), text("~"), 10, 1000), []);

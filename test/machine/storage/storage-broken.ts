@@ -1,12 +1,11 @@
 /** A store as a failed sync leaves it, for the tests of its copy. */
 import assert from "node:assert/strict";
-import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Log } from "../../../src/core/ports.js";
 import { openStorage, type SqliteStorage } from "../../../src/machine/storage/storage.js";
 import { markSuspect } from "../../../src/machine/storage/suspect-mark.js";
 import { barrier, commit, put, text } from "./storage-harness.js";
-import { close, filesOf, TIGHT_LIMITS } from "./storage-real.js";
+import { close, filesOf, TIGHT_LIMITS, writeFiles } from "./storage-real.js";
 
 export const FOLDED = 100;
 export const keyAt = (index: number) => `${index}`.padStart(3, "0");
@@ -23,12 +22,11 @@ export async function brokenStore(dir: string): Promise<string> {
   const again = open(dir);
   commit(again, [put("in the log", "1")]);
   await barrier(again);
-  const { database, log } = filesOf(dir);
+  const files = filesOf(dir);
   const name = again.identity();
   await close(again);
   // Written into the existing files, which keep their inodes.
-  writeFileSync(join(dir, "store.db"), database);
-  writeFileSync(join(dir, "store.db-wal"), log);
+  writeFiles(dir, files);
   markSuspect(join(dir, "store.db"));
   return name;
 }

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, describe, test } from "node:test";
@@ -49,16 +49,16 @@ async function writeUntilFolded(storage: SqliteStorage): Promise<number> {
 }
 
 describe("a power cut", () => {
-  test("the acknowledged rows are there, whatever happens to the unsynced end of the log", async () => {
+  test("the acknowledged rows are there, whatever happens to the unsynced end of the WAL", async () => {
     const dir = newDirectory();
     const storage = open(dir);
     // After a checkpoint the log has old frames behind its end.
     await writeUntilFolded(storage);
-    commit(storage, [put("acked", "1"), put("other", "1")]);
+    commit(storage, [{ ...put("acked", "1"), mustSync: true }, put("other", "1")]);
     await barrier(storage);
     const acked = rows(storage);
     const ackedBytes = storage.walBytes();
-    commit(storage, [put("acked", "2"), put("new", "2")]);
+    commit(storage, [{ ...put("acked", "2"), mustSync: true }, put("new", "2")]);
     await barrier(storage);
     const files = filesOf(dir);
     const whole = JSON.stringify([...rows(storage)]);
@@ -72,7 +72,7 @@ describe("a power cut", () => {
       const zeroed = Buffer.from(files.log).fill(0, offset, offset + 512);
       for (const log of [files.log.subarray(0, offset), flipped, zeroed]) {
         const copy = newDirectory();
-        writeFiles(copy, { database: files.database, log });
+        writeFiles(copy, { ...files, log });
         const found = open(copy);
         const shown = JSON.stringify([...rows(found)]);
         assert.ok(shown === JSON.stringify([...acked]) || shown === whole, `lost rows when cut at ${offset}`);
@@ -88,8 +88,8 @@ describe("a power cut", () => {
     for (let round = 0; round < 4; round++) {
       const last = await writeUntilFolded(storage);
       const copy = newDirectory();
-      const { database, log } = filesOf(dir);
-      writeFiles(copy, { database, log: log.subarray(0, storage.walBytes()) });
+      const { database, log, redo } = filesOf(dir);
+      writeFiles(copy, { database, redo, log: log.subarray(0, storage.walBytes()) });
       const found = open(copy);
       assert.equal(rows(found).get("last"), `${last}`);
       assert.deepEqual(rows(found), rows(storage));
@@ -156,7 +156,7 @@ describe("a store in its directory", () => {
     assert.equal(outcome.isDone, false);
     await closed;
     assert.deepEqual(outcome, { isDone: true, error: undefined });
-    assert.equal(existsSync(join(dir, "store.db-wal")), false);
+    assert.deepEqual(readdirSync(dir), ["lock.db", "store.db"]);
     const next = open(dir);
     assert.equal(rows(next).get("a"), "1");
     await close(next);

@@ -161,6 +161,7 @@ describe("large values", () => {
             storage,
             [0, 1, 2, 3, 4].map((more) => putAt(index + more)),
           );
+          storage.keepFileCurrent(() => false);
         }
         return storage.walBytes();
       });

@@ -41,18 +41,27 @@ export function close(storage: SqliteStorage): Promise<void> {
   return new Promise((resolve) => storage.close(resolve));
 }
 
+export interface LeftFiles {
+  readonly database: Buffer;
+  readonly log: Buffer;
+  /** Undefined stands for a missing file. */
+  readonly redo: Buffer | undefined;
+}
+
 /**
  * The files that a killed process leaves in `dir`. The database is read first: a checkpoint only copies data of the log
  * into it.
  */
-export function filesOf(dir: string): { database: Buffer; log: Buffer } {
-  return { database: readFileSync(join(dir, "store.db")), log: readFileSync(join(dir, "store.db-wal")) };
+export function filesOf(dir: string): LeftFiles & { readonly redo: Buffer } {
+  const read = (suffix: string) => readFileSync(join(dir, `store.db${suffix}`));
+  return { database: read(""), log: read("-wal"), redo: read("-redo") };
 }
 
-export function writeFiles(dir: string, { database, log }: { database: Uint8Array; log: Uint8Array }): void {
+export function writeFiles(dir: string, { database, log, redo }: LeftFiles): void {
   mkdirSync(dir, { recursive: true });
   writeFileSync(join(dir, "store.db"), database);
   writeFileSync(join(dir, "store.db-wal"), log);
+  if (redo !== undefined) writeFileSync(join(dir, "store.db-redo"), redo);
 }
 
 export class RealHarness implements Harness {
@@ -80,11 +89,11 @@ export class RealHarness implements Harness {
   settle = (): Promise<void> => barrier(this.storage);
 
   crash(): void {
-    const { database, log } = filesOf(this.dir);
+    const { database, log, redo } = filesOf(this.dir);
     const synced = this.losesPower ? log.subarray(0, this.storage.walBytes()) : log;
     this.abandoned.push(this.storage);
     this.starts += 1;
-    writeFiles(this.dir, { database, log: synced });
+    writeFiles(this.dir, { database, log: synced, redo });
     this.storage = this.open();
   }
 

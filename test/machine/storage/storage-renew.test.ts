@@ -43,11 +43,13 @@ describe("a store with the mark", () => {
     const dir = join(root, "copied");
     const name = await brokenStore(dir);
     const inode = inodeOf(dir);
+    const redoInode = statSync(join(dir, "store.db-redo")).ino;
     const told: string[] = [];
     const tell = (sentence: string) => told.push(sentence);
     const storage = open(dir, { info: tell, warn: tell });
     const renewed = inodeOf(dir);
     assert.notEqual(renewed, inode);
+    assert.notEqual(statSync(join(dir, "store.db-redo")).ino, redoInode);
     assert.equal(storage.identity(), name);
     assert.match(told.join("\n"), /^the disk failed under the last process.*\nthe store was copied into new files/);
     assertWhole(storage);
@@ -76,7 +78,7 @@ describe("a store with the mark", () => {
   test("keeps its owner and mode, whichever user has started the node", POSIX, async () => {
     const dir = join(root, "private");
     await brokenStore(dir);
-    const files = ["store.db", "store.db-wal"].map((name) => join(dir, name));
+    const files = ["store.db", "store.db-wal", "store.db-redo"].map((name) => join(dir, name));
     // Root may have started it, to see whether the disk works again.
     const owner = process.getuid?.() === 0 ? 1234 : statSync(dir).uid;
     for (const file of files) {

@@ -24,6 +24,7 @@ import { LIFE_MUTANTS } from "./life-mutants.js";
 import { isDirected, type Mutant } from "./mutant.js";
 import { PROPOSER_MUTANTS } from "./proposer-mutants.js";
 import { RANGE_MUTANTS } from "./range-mutants.js";
+import { REDO_MUTANTS } from "./redo-mutants.js";
 import { REGRESSION_MUTANTS } from "./regression-mutants.js";
 import { HEAL_MUTANTS, SYNC_MUTANTS } from "./repair-mutants.js";
 import { REPEATED_WRITE_MUTANTS } from "./repeated-write-mutants.js";
@@ -91,6 +92,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ROUND_MUTANTS,
   ...SESSION_MUTANTS,
   ...SQLITE_MUTANTS,
+  ...REDO_MUTANTS,
   ...REGRESSION_MUTANTS,
 ];
 

@@ -1,5 +1,5 @@
 /**
- * Reading ahead in the write-ahead log (WAL), which is written over again and again.
+ * Reading ahead in the write-ahead log (WAL), which is written over again and again. So is the redo log.
  *
  * Its frames do not begin where the blocks of the file system do. So the kernel must have a block's old bytes before it
  * can write a frame, and if the page cache has lost them, each commit waits for the disk on the event loop. One large
