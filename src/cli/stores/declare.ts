@@ -70,10 +70,12 @@ export function addStoreCommands(program: Command, onExit: OnExit): void {
     .addOption(DATA())
     .addOption(JSON_OUT())
     .action(async (dir, nodes, options) => onExit(await (await import("./restore.js")).restore(dir, nodes, options)));
-  declare(program, "upgrade-store", "copy the data of stopped nodes into the newest storage format", [
-    "murmur upgrade-store n1",
-    "murmur upgrade-store n1 --data /var/lib/murmur",
-  ])
+  declare(
+    program,
+    "upgrade-store",
+    "fold the redo logs of stopped nodes, and copy older stores into the newest format",
+    ["murmur upgrade-store n1", "murmur upgrade-store n1 --data /var/lib/murmur"],
+  )
     .argument("[node...]", "ids of nodes (default: those of this machine)")
     .addOption(CONFIG())
     .addOption(DATA())

@@ -67,6 +67,13 @@ export function hasMajorityWrites(
   return 2 * (countOf(level) ?? 0) >= replicasOf(bucket);
 }
 
+/** Whether a level needs a majority of these replicas, or of those in one datacenter. */
+export function isMajority(level: Level, replicas: number): boolean {
+  if (level === "QUORUM" || level === "ONE") return level === "QUORUM";
+  const count = countOf(level);
+  return count === undefined ? /QUORUM$|^ALL$/.test(nameOf(level)) : 2 * count > replicas;
+}
+
 function nameOf(level: Level): string {
   return String(level).toUpperCase();
 }

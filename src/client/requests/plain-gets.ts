@@ -23,6 +23,7 @@ import { type CallPolicy, earnTokens, lineOf, policyOf } from "./call-policy.js"
 import type { FirstAttempt } from "./client-call.js";
 import type { InSession, KeyDeps } from "./key-request.js";
 import { closedDuringCall } from "./operation.js";
+import { replicasToRead } from "./routing.js";
 
 /** The request that a plain get has sent before it became an operation. */
 export interface PlainAttempt extends FirstAttempt {
@@ -89,7 +90,7 @@ export class PlainGets {
     shared.admit();
 
     const keyBytes = utf8(key);
-    const replicas = knownNodes.replicasOf(name, key, keyBytes);
+    const replicas = replicasToRead(knownNodes, { bucket: name, key, keyBytes, level });
     // An operation tells the node which replica is late.
     if (replicas.length === 0 || replicas.some(isLate)) return undefined;
     const endpoint = knownNodes.choose(replicas, NOT_TRIED, policy.work);
@@ -197,6 +198,7 @@ class PlainGet implements HttpRequest {
     this.sent = this.plan.endpoint.sendInFrame(this, (outcome) => this.onOutcome(outcome));
     if (this.sent === undefined) return undefined;
     this.bucket.shared.underWay.add(this);
+    this.plan.endpoint.plainGetsPending++;
     return new Promise((resolve) => {
       this.resolve = resolve;
     });
@@ -243,6 +245,7 @@ class PlainGet implements HttpRequest {
   private end(): void {
     this.isOpen = false;
     this.bucket.shared.underWay.delete(this);
+    this.plan.endpoint.plainGetsPending--;
     this.all.onEnded();
   }
 }

@@ -278,7 +278,9 @@ const REPAIR: Metrics = {
 
 const DISK: Metrics = {
   murmur_rows: gauge("Records that this node stores, including tombstones."),
-  murmur_store_bytes: gauge("The size of the store's files.", { file: "database, log" }),
+  murmur_store_bytes: gauge("The size of the store's files. The log is SQLite's write-ahead log and the redo log.", {
+    file: "database, log",
+  }),
   murmur_store_free_bytes: gauge("Free bytes within the database file, which later writes use."),
   murmur_disk_free_bytes: gauge("Free bytes of the file system with the data directory."),
   murmur_disk_slow_sync_seconds: gauge(

@@ -189,6 +189,31 @@ test("only a lone write that waits for a peer hurries its messages", (context) =
   assert.equal(hurry.mock.callCount(), 1);
 });
 
+test("small batches that need no order begin together and hurry, and a pipeline's batch begins at once", (context) => {
+  const cluster = clusterOf();
+  together(cluster, [putOf("first", "1", "ALL")]);
+  const hurry = context.mock.method(Rpc.prototype, "hurry");
+  const calls = context.mock.method(Rpc.prototype, "call");
+  const outcomes: string[] = [];
+  const send = (keys: readonly string[], isUnordered: boolean) =>
+    cluster
+      .member("n1")
+      .batch({ reads: [], writes: keys.map((key) => putOf(key)), isUnordered }, ({ writes }) =>
+        outcomes.push(...writes.map(said)),
+      );
+
+  send(["a", "b"], true);
+  send(["c", "d"], true);
+  assert.equal(calls.mock.callCount(), 0);
+  cluster.runUntil(() => outcomes.length === 4);
+  const hurries = hurry.mock.callCount();
+  const callsBefore = calls.mock.callCount();
+  send(["e", "f"], false);
+  assert.deepEqual([hurries > 0, hurry.mock.callCount(), calls.mock.callCount() - callsBefore], [true, hurries, 3]);
+  cluster.runUntil(() => outcomes.length === 6);
+  assert.deepEqual(new Set(outcomes), new Set(["ok"]));
+});
+
 for (const durability of ["group", "os"] as const) {
   test(`${durability}: a write that only the peers have after a power loss does not outlive its coordinator's next one`, () => {
     const cluster = clusterOf({ durability });
