@@ -23,7 +23,9 @@ function isLive(protocol, host) {
     const options = { host, port: MURMUR_HTTP_PORT, path: '/health/live', timeout: 4000, rejectUnauthorized: false }
     // Only an address of this machine can be the local one. So the nodes of other machines are never asked.
     const localAddress = isIP(host) ? host : undefined
-    const request = protocol.get({ ...options, localAddress }, ({ statusCode }) => (statusCode === 200 ? resolve() : reject()))
+    const onResponse = ({ statusCode }) => (statusCode === 200 ? resolve() : reject())
+    // The global agent would ask the proxy that the container's variables name.
+    const request = protocol.get({ ...options, localAddress, agent: false }, onResponse)
     request.on('timeout', () => request.destroy())
     request.on('error', reject)
   })

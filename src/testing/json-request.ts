@@ -20,6 +20,7 @@ export interface JsonResponse {
 
 export async function jsonRequest({ url, method, headers, body, timeoutMs }: JsonRequest): Promise<JsonResponse> {
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    // The global agent obeys the variables of a proxy, which cannot reach a loopback address and must not get the token.
     request(url, { method, headers, agent: false, signal: AbortSignal.timeout(timeoutMs) }, resolve)
       .on("error", reject)
       .end(body);

@@ -3,13 +3,14 @@
  * command. It ends together with the process of the test.
  */
 import "../machine/system/v8-flags.js";
-import { get } from "node:http";
 import { createRequire, flushCompileCache } from "node:module";
 import { enablePrivateCompileCache } from "../machine/system/compile-cache.js";
 import type { RunningNode } from "../server/start.js";
 import { FaultTransport } from "./fault-transport.js";
 import { jsonRequest } from "./json-request.js";
 import type { NodeMessage, Numbered, StartMessage, View } from "./node-messages.js";
+
+const LOOK_MS_MAX = 60_000;
 
 /** The node offers this at each of its starts, and so before the first command. */
 let emptyBucket: (bucket: string) => Promise<string | undefined>;
@@ -63,7 +64,7 @@ function execute(command: Numbered, running: RunningNode, transport: FaultTransp
     send({ kind: "done", number });
   } else if (kind === "look") {
     const withSilence = (view: View): View => ({ ...view, unansweredMs: running.unansweredMs(view.node) });
-    look(running.httpUrl, token, (views) => send({ kind: "done", number, views: views.map(withSilence) }));
+    void look(running.httpUrl, token).then((views) => send({ kind: "done", number, views: views.map(withSilence) }));
   } else if (kind === "request") {
     jsonRequest(command.request).then(
       (response) => send({ kind: "done", number, response }),
@@ -77,16 +78,11 @@ function execute(command: Numbered, running: RunningNode, transport: FaultTransp
 }
 
 /** Reads the views from the node's own HTTP interface. Without a response, there are none. */
-function look(httpUrl: string, token: string | undefined, onViews: (views: readonly View[]) => void): void {
+async function look(httpUrl: string, token: string | undefined): Promise<readonly View[]> {
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
-  const request = get(`${httpUrl}/v1/cluster`, { headers }, (response) => {
-    let text = "";
-    response.setEncoding("utf8").on("data", (chunk: string) => {
-      text += chunk;
-    });
-    response.on("close", () => onViews(response.statusCode === 200 && response.complete ? JSON.parse(text).nodes : []));
-  });
-  request.on("error", () => onViews([]));
+  const request = { url: `${httpUrl}/v1/cluster`, method: "GET", headers, timeoutMs: LOOK_MS_MAX };
+  const response = await jsonRequest(request).catch(() => undefined);
+  return response?.status === 200 ? (response.body as { readonly nodes: readonly View[] }).nodes : [];
 }
 
 process.once("disconnect", () => process.exit(0));
