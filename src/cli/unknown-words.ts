@@ -97,7 +97,11 @@ function isMeantAsOption(command: Command, given: string): boolean {
   return foreignSetting(given) !== undefined || hasOption(command, given);
 }
 
+/** Commander lists surplus arguments, of which one may be a token. */
+const SURPLUS_ARGUMENTS = /^(error: too many arguments.*? but got \d+): .*/s;
+
 function withRemedy(command: Command, message: string): string {
+  if (SURPLUS_ARGUMENTS.test(message)) return message.replace(SURPLUS_ARGUMENTS, "$1.\n");
   const [, kind, given = ""] = /^error: unknown (option|command) '([^='\n]*)/.exec(message) ?? [];
   if (kind === undefined) return message;
   // What follows an `=` is left out, because it may be a token.

@@ -137,6 +137,22 @@ test("UTF-32 and unmarked UTF-16 are refused until their encoding is named", asy
   }
 });
 
+test("a code that is left to users rejects the record, unless the encoding defines it", async () => {
+  const withCode = (code: string) =>
+    Buffer.concat([Buffer.from("id,name\n1,Ada\n2,"), Buffer.from(`${code}0a`, "hex")]);
+  const table = [
+    ["gb2312", "gb18030", "aaa1"],
+    ["gbk", "gb18030", "a140"],
+    ["Shift_JIS", "cp932", "f941"],
+  ] as const;
+  for (const [lacking, defining, code] of table) {
+    assert.equal((await read("codes.csv", withCode(code), {}, lacking)).troubles.length, 1, lacking);
+    assert.deepEqual((await read("codes.csv", withCode(code), {}, defining)).troubles, [], defining);
+  }
+  const marked = iconv.encode("\ufeffid,name\n1,Ada\n", "gb18030");
+  assert.deepEqual(await read("marked.csv", marked, {}, "gb18030"), { stored: ADA, troubles: [] });
+});
+
 // iconv-lite 1 decodes as browsers do: it reads ascii and iso-8859-1 as windows-1252, in which no byte is invalid.
 test("an encoding means what its name says, and a byte that it lacks rejects the record", async () => {
   const withByte = (byte: number) => Buffer.concat([Buffer.from("id,name\n1,Ada\n2,"), Buffer.of(byte, 10)]);

@@ -82,6 +82,12 @@ test("the client points to our names, and goes on ignoring what it has ignored",
   assert.match(await warningsOf(context, connect), /does nothing; each call names its bucket/);
 });
 
+test("a surplus argument is not printed, because it may be a token", async () => {
+  const output = await outputOf("status mur_secret");
+  assert.match(output, /too many arguments.* but got 1\./);
+  assert.doesNotMatch(output, /mur_secret/);
+});
+
 test("the options of a test cluster point to ours", async () => {
   await assert.rejects(startCluster({ replicationFactor: 1 } as object), /did you mean replication\?/);
   await assert.rejects(startCluster({ vnodes: 8 } as object), /did you mean partitions\?/);

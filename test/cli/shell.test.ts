@@ -1,15 +1,20 @@
 /** The parts of `murmur shell` that need no process. shell.long.ts has the whole. */
+
 import assert from "node:assert/strict";
 import { mkdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { PassThrough } from "node:stream";
 import { test } from "node:test";
 import type { ClusterStatus } from "../../src/api/reports/reports.js";
 import { buildProgram } from "../../src/cli/program.js";
 import { complete } from "../../src/cli/shell/completion.js";
 import { HISTORY_LINES_MAX, History } from "../../src/cli/shell/history.js";
+import { onWholeLines } from "../../src/cli/shell/line-separators.js";
 import { applySettings, type Settings } from "../../src/cli/shell/settings.js";
 import { isUnfinished, wordsOf } from "../../src/cli/shell/words.js";
 import { shellWord } from "../../src/util/words.js";
+import { eventually } from "../eventually.js";
 import { temporaryFolder } from "./harness.js";
 
 test("a line has the words that Bash would find, and JSON keeps its quotes", () => {
@@ -103,3 +108,16 @@ test("the history is private and bounded, and gets no secrets", () => {
   history.add("new");
   assert.deepEqual([history.read()[0], history.read().length], ["new", HISTORY_LINES_MAX]);
 });
+
+for (const terminal of [true, false]) {
+  test(`a pasted line keeps Unicode's line separators, if the output is ${terminal ? "a" : "no"} terminal`, async () => {
+    const input = new PassThrough() as unknown as NodeJS.ReadStream;
+    const editor = createInterface({ input, output: new PassThrough(), terminal });
+    const lines: string[] = [];
+    onWholeLines(editor, input, (line) => lines.push(line));
+    input.push("put b sep 'one\u2028two\u2029'\nget b sep\n");
+    await eventually(() => lines.includes("get b sep"));
+    editor.close();
+    assert.deepEqual(lines, ["put b sep 'one\u2028two\u2029'", "get b sep"]);
+  });
+}

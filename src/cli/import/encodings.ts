@@ -24,6 +24,12 @@ const EXACT = {
 
 const WINDOWS_PAGES = [874, 1250, 1251, 1252, 1253, 1254, 1255, 1256, 1257, 1258];
 
+/**
+ * The names of Chinese and Japanese encodings in which the codes that are left to users mean nothing. Whoever has such
+ * characters names an encoding that defines them: gb18030 or cp932.
+ */
+const WITHOUT_PRIVATE_USE = /gb2312|gbk|euccn|chinese|isoir58|936|s(hift)?jis|mskanji/;
+
 /** For the text that begins with `head`. It writes U+FFFD in the place of bytes that mean nothing in the encoding. */
 export function decoderOf(encoding: string, head: Buffer): Decoder {
   // As in iconv-lite, a name is the same without its punctuation and its year: `ISO_8859-1:1987` is `iso88591`.
@@ -31,9 +37,29 @@ export function decoderOf(encoding: string, head: Buffer): Decoder {
   if (name === "utf16") return iconv.getDecoder(isBigEndian(head) ? "utf-16be" : "utf-16le");
   const exact = Object.entries(EXACT).find(([, names]) => names.includes(name))?.[0] ?? encoding;
   const decoder = iconv.getDecoder(exact);
-  const unassigned = TIS_620.includes(name) ? /[\x80-\xa0]/g : isWindowsPage(exact) ? /[\x80-\x9f]/g : undefined;
+  if (iconv.getCodec(exact) === iconv.getCodec("gb18030")) return withoutMark(decoder);
+  const unassigned = unassignedIn(name, exact);
   if (unassigned === undefined) return decoder;
   return { write: (bytes) => decoder.write(bytes).replace(unassigned, "\ufffd"), end: () => decoder.end() };
+}
+
+/** The characters that iconv-lite makes of bytes that mean nothing. */
+function unassignedIn(name: string, exact: string): RegExp | undefined {
+  if (TIS_620.includes(name)) return /[\x80-\xa0]/g;
+  if (WITHOUT_PRIVATE_USE.test(name)) return /\p{Private_Use}/gu;
+  return isWindowsPage(exact) ? /[\x80-\x9f]/g : undefined;
+}
+
+/** Drops a byte order mark, which would become a part of the first column's name. */
+function withoutMark(decoder: Decoder): Decoder {
+  let isAtStart = true;
+  const write = (bytes: Buffer): string => {
+    const text = decoder.write(bytes);
+    const kept = isAtStart ? text.replace(/^\ufeff/, "") : text;
+    isAtStart &&= text === "";
+    return kept;
+  };
+  return { write, end: () => decoder.end() };
 }
 
 /** UTF-16 without a byte order mark shows its order in characters such as commas and digits, whose high byte is zero. */

@@ -2,6 +2,7 @@
  * Where the lines of a shell come from: a terminal with a line editor, or a pipe. A line whose command is unfinished is
  * joined with the following ones, so that no line of a value runs as a command.
  */
+
 import { isUtf8 } from "node:buffer";
 import { type AsyncCompleter, type CompleterResult, createInterface, type Interface } from "node:readline";
 import type { ReadStream } from "node:tty";
@@ -9,6 +10,7 @@ import { invocation } from "../invocation.js";
 import { say } from "../output/terminal.js";
 import { HISTORY_LINES_MAX, type History } from "./history.js";
 import { addHistorySearch } from "./history-search.js";
+import { onWholeLines } from "./line-separators.js";
 import { isUnfinished } from "./words.js";
 
 const FURTHER_PROMPT = "... ";
@@ -87,13 +89,13 @@ export class TypedLines implements Lines {
       historySize: HISTORY_LINES_MAX,
       completer,
     });
+    onWholeLines(this.editor, this.terminal, (line) => this.onLine(line));
     // A dumb terminal would not show the line that was found.
     if (this.editor.terminal && invocation().env.TERM !== "dumb")
       addHistorySearch(this.editor, this.terminal, () => this.recent);
     this.editor.on("history", (recent) => {
       this.recent = recent;
     });
-    this.editor.on("line", (line) => this.onLine(line));
     this.editor.on("close", () => {
       if (this.begun !== undefined) this.entered.push(this.begun);
       this.isClosed = true;
