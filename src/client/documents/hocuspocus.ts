@@ -7,20 +7,21 @@
 import type {
   beforeHandleMessagePayload,
   beforeSyncPayload,
-  Connection,
   Document,
   Extension,
   onConfigurePayload,
-  onDisconnectPayload,
   onLoadDocumentPayload,
 } from "@hocuspocus/server";
 import type * as Y from "yjs";
 import { checkClient } from "./buckets.js";
 import { channelOf } from "./channels.js";
+import { syncOf } from "./hocuspocus-messages.js";
 import { Presence } from "./hocuspocus-presence.js";
+import { holdAcknowledgements, holdDirectCalls, sendAway } from "./hocuspocus-waits.js";
 import { warnIfUntested } from "./peers.js";
 import { retryInOutage, warner } from "./retry.js";
-import { type Binding, YjsStore, type YjsStoreOptions } from "./yjs.js";
+import { YjsStore, type YjsStoreOptions } from "./yjs.js";
+import type { DocBinding } from "./yjs-binding.js";
 
 export interface MurmurOptions extends YjsStoreOptions {
   /** Fills the empty document that it is given, if nothing is stored yet. If several servers do so at once, one of them wins. */
@@ -29,11 +30,7 @@ export interface MurmurOptions extends YjsStoreOptions {
 
 /** In an outage, a socket is closed when its document has more than this to store. Its client keeps the rest. */
 const UNSTORED_BYTES_MAX = 16 * 1024 * 1024;
-/** The code of WebSocket for "try again later". */
-const TRY_AGAIN = 1013;
 
-/** The kinds of Hocuspocus' messages that are a sync, or the reply to one. */
-const SYNC_MESSAGES = [0, 4];
 /** The messages of a sync that carry an update: step 2, and an update itself. */
 const WITH_UPDATE = [1, 2];
 
@@ -44,12 +41,10 @@ const FROM_STORE_4 = { source: "local", skipStoreHooks: true };
 const DIRECT = "server";
 
 interface OpenDocument {
-  readonly binding: Binding;
+  readonly binding: DocBinding;
   readonly presence: Presence;
-  /** The size of the messages that Hocuspocus 4 holds back behind updates that are being stored. */
-  queuedBytes: number;
-  /** Why its changes will never be stored. */
-  failure?: unknown;
+  /** The size of the first update that waited for the store. It does not count, because a large one is no sign of an outage. */
+  firstBytes: number;
 }
 
 export class Murmur implements Extension {
@@ -69,7 +64,7 @@ export class Murmur implements Extension {
   }
 
   /**
-   * Adds the hook that stores. It is the last that is awaited before the acknowledgement, after those of the server's own
+   * Adds the hook that stores. It is the last that runs before an update is applied, after those of the server's own
    * options: what they refuse must not be stored.
    */
   async onConfigure({ configuration, version }: onConfigurePayload): Promise<void> {
@@ -99,7 +94,7 @@ export class Murmur implements Extension {
       return true;
     };
     const options = { origin, initial: initial && ((doc: Y.Doc) => initial(doc, name)) };
-    const binding = await retryInOutage(() => this.store.open(name, document, options), goesOn);
+    const binding = (await retryInOutage(() => this.store.open(name, document, options), goesOn)) as DocBinding;
     const channel = channelOf(buckets?.recent ?? "recent", "presence", name);
     const presence = new Presence({
       client,
@@ -110,10 +105,11 @@ export class Murmur implements Extension {
       onFiltered: () => this.warnOfFilter(),
     });
     await retryInOutage(() => presence.start(), goesOn);
-    this.open.set(document, { binding, presence, queuedBytes: 0 });
+    if (!this.isVersion3) await holdDirectCalls(instance, document, binding);
+    this.open.set(document, { binding, presence, firstBytes: 0 });
   }
 
-  /** Everything is being stored already. Direct connections wait for this hook. */
+  /** Everything is being stored already. In version 3, direct connections wait for this hook. */
   async onStoreDocument({
     document,
     socketId,
@@ -126,23 +122,10 @@ export class Murmur implements Extension {
     try {
       await open.binding.stored();
     } catch (cause) {
-      open.failure = cause;
       // The client is closed, and `onError` was told. Only a direct connection has a caller who gets the error. For others
       // Hocuspocus 3 makes an unhandled rejection of it, unless it has no message: then it only skips the later hooks.
       throw this.isVersion3 && socketId !== DIRECT ? new Error("", { cause }) : cause;
     }
-  }
-
-  /**
-   * Hocuspocus 4 only logs the errors of `onStoreDocument`. The caller of a direct connection gets them from this hook,
-   * which runs if no other connection has the document open.
-   */
-  async onDisconnect({ document, socketId, instance }: onDisconnectPayload): Promise<void> {
-    const failure = this.open.get(document)?.failure;
-    if (socketId !== DIRECT || failure === undefined) return;
-    // The error keeps Hocuspocus from doing so.
-    await instance.unloadDocument(document);
-    throw failure;
   }
 
   /** What a closed client has not stored will never be stored. To keep the document for it would hold up the server's shutdown. */
@@ -165,62 +148,16 @@ export class Murmur implements Extension {
     if (!WITH_UPDATE.includes(type) || connection.readOnly) return;
     const open = this.open.get(document);
     if (open === undefined) throw new Error("this document was not loaded by the extension Murmur");
-    if (open.binding.unstoredBytes > UNSTORED_BYTES_MAX) {
+    const { binding } = open;
+    const isFirst = binding.unstoredBytes === 0;
+    if (binding.unstoredBytes > UNSTORED_BYTES_MAX + open.firstBytes) {
       sendAway(connection);
       throw new Error("too many updates of this document wait for the store");
     }
-    if (this.isVersion3) return open.binding.apply(payload, connection);
-    const endLimit = limitQueue(connection, open);
-    try {
-      await open.binding.apply(payload, { source: "connection", connection });
-    } finally {
-      endLimit();
-    }
+    binding.applyAtOnce(payload, this.isVersion3 ? connection : { source: "connection", connection });
+    if (isFirst) open.firstBytes = binding.unstoredBytes;
+    // Version 3 handles the next messages of a connection while this hook waits.
+    if (this.isVersion3) await binding.stored();
+    else holdAcknowledgements(connection, binding);
   }
-}
-
-/**
- * Hocuspocus 4 handles one message of a connection at a time. The others wait in a queue that has no limit and that no hook
- * sees, so they are counted as they arrive, until the returned function is called. The update that is being stored does not
- * count here, because a large one is no sign of an outage.
- */
-function limitQueue(connection: Connection, open: OpenDocument): () => void {
-  const { handleMessage } = connection;
-  let bytes = 0;
-  connection.handleMessage = (message) => {
-    if (open.queuedBytes > UNSTORED_BYTES_MAX) return sendAway(connection);
-    bytes += message.length;
-    open.queuedBytes += message.length;
-    handleMessage.call(connection, message);
-  };
-  return () => {
-    connection.handleMessage = handleMessage;
-    open.queuedBytes -= bytes;
-  };
-}
-
-/** Closes the socket, so that its client connects again later. An error alone would close only the document, for good. */
-function sendAway(connection: Connection): void {
-  connection.webSocket.close(TRY_AGAIN, "the store is not reachable");
-}
-
-/** The step and the content of a message of a sync. It has the document's name, its kind, and then these. */
-function syncOf(message: Uint8Array): { readonly type: number; readonly payload: Uint8Array } | undefined {
-  let at = 0;
-  // Seven bits a byte, the lowest first.
-  const number = () => {
-    let value = 0;
-    for (let factor = 1, byte = 0x80; byte >= 0x80; factor *= 0x80) {
-      byte = message[at++] ?? 0;
-      value += (byte & 0x7f) * factor;
-    }
-    return value;
-  };
-  const bytes = () => {
-    const length = number();
-    at += length;
-    return message.subarray(at - length, at);
-  };
-  bytes();
-  return SYNC_MESSAGES.includes(number()) ? { type: number(), payload: bytes() } : undefined;
 }

@@ -64,6 +64,12 @@ export class DocBinding implements Binding {
   }
 
   async apply(update: Uint8Array, origin?: unknown): Promise<void> {
+    this.applyAtOnce(update, origin);
+    return this.allStored;
+  }
+
+  /** As `apply`, but does not wait for the store. Throws if the update is refused. */
+  applyAtOnce(update: Uint8Array, origin: unknown): void {
     const { doc } = this.deps;
     if (this.isClosed) throw new Error("this document is closed, so the update would not be stored");
     if (this.closedError !== undefined) throw this.closedError;
@@ -71,7 +77,6 @@ export class DocBinding implements Binding {
     Y.applyUpdate(doc, update, origin);
     // What waits for an earlier update makes no event.
     if (hasPending(doc)) this.store(update);
-    return this.allStored;
   }
 
   async close(): Promise<void> {

@@ -233,6 +233,39 @@ describe("Hocuspocus", () => {
     await eventually(() => ada.users() === "ada" && eve.server.hocuspocus.getDocumentsCount() === 0);
   });
 
+  test("an editor sees the updates that wait for the store, which share a put and are acknowledged later", async (context) => {
+    const slow = newClient();
+    const { url } = await serve({}, { client: slow });
+    const [writer, reader] = [await typistAt(url, "live"), await typistAt(url, "live")];
+    const { acks } = writer;
+    const recent = slow.bucket("recent");
+    const put = recent.put.bind(recent);
+    const { promise: isReleased, resolve: release } = Promise.withResolvers<void>();
+    const held = context.mock.method(recent, "put", async (...args: Parameters<typeof put>) => {
+      await isReleased;
+      return put(...args);
+    });
+    for (const letter of "hello world") writer.text.insert(writer.text.length, letter);
+    await eventually(() => textOf(reader.doc) === "hello world");
+    assert.equal(writer.acks, acks);
+    release();
+    await eventually(() => writer.isIdle);
+    assert.deepEqual([writer.acks - acks, await stored("live")], [11, "hello world"]);
+    assert.ok(held.mock.callCount() <= 3, `${held.mock.callCount()} puts`);
+  });
+
+  test("an update that a closed client cannot store is not acknowledged, and its editor is sent away", async (context) => {
+    context.mock.method(console, "error", () => {});
+    const own = newClient();
+    const { url } = await serve({}, { client: own, onError: () => {} });
+    const typist = await typistAt(url, "too-late");
+    const { acks } = typist;
+    await own.close();
+    typist.text.insert(0, "x");
+    await eventually(() => typist.state === "away");
+    assert.equal(typist.acks, acks);
+  });
+
   test("a writer stays connected while one update above the limit for outages is being stored", async (context) => {
     const slow = newClient();
     const { server, url } = await serve({}, { client: slow });
@@ -249,10 +282,8 @@ describe("Hocuspocus", () => {
     const [connection] = server.hocuspocus.documents.get("large")?.getConnections() ?? [];
     assert.ok(connection);
     const close = context.mock.method(connection.webSocket, "close");
-    const arrived = context.mock.method(connection, "handleMessage");
     typist.text.insert(0, "z");
-    await eventually(() => arrived.mock.callCount() > 0);
-    arrived.mock.restore();
+    await eventually(() => connection.document.getText("text").length > 17 * 2 ** 20);
     release();
     assert.equal(close.mock.callCount(), 0);
     await eventually(() => typist.isIdle);

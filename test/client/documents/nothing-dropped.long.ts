@@ -232,6 +232,20 @@ describe("Hocuspocus", () => {
     assert.deepEqual(far.heard, words);
   });
 
+  test("a direct connection rejects a change that is not stored, also beside another connection", async (context) => {
+    context.mock.method(console, "error", () => {});
+    const own = newClient();
+    // The first connection is opened before Hocuspocus has called any hook.
+    const { direct: first } = await opened(context, "unstored", own);
+    const second = await first.instance.openDirectConnection("unstored");
+    const pay = (doc: Y.Doc) => doc.getText("text").insert(0, "paid");
+    await second.transact(pay);
+    assert.equal(textOf(await new YjsStore({ client: own }).load("unstored")), "paid");
+    await own.close();
+    for (const direct of [first, second]) await assert.rejects(direct.transact(pay), { code: "closed" });
+    for (const direct of [first, second]) await assert.rejects(direct.disconnect(), { code: "closed" });
+  });
+
   test("a closed client is an error for a direct connection, and no unhandled rejection for others", async (context) => {
     context.mock.method(console, "error", () => {});
     const own = newClient();
