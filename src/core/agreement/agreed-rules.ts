@@ -80,6 +80,7 @@ export function holds(condition: Condition, current: Versioned | undefined): boo
       return hasValue;
     case "versions":
     case "keeping":
+    case "renewing":
       return hasValue && condition.versions.some((each) => compareStamps(each, current.version) === 0);
     case "unchanged":
       return compareStamps(condition.version, current?.version ?? NO_VERSION) === 0;

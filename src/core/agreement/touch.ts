@@ -35,9 +35,11 @@ export function touchRefusal(state: Agreed | undefined, { atMs, isDefault }: Exp
   return { kind: "permanent-key", detail };
 }
 
-/** The request, whose put has the expiry of the cell if it asks to keep that. */
+/** The request, whose put has the expiry of the cell if it asks to keep that, or at least that. */
 export function withKeptExpiry<Request extends AgreedRequest>(request: Request, cell: Agreed): Request {
   const { op, condition } = request;
-  if (condition.kind !== "keeping" || op?.kind !== "put") return request;
-  return { ...request, op: { ...op, expiresAtMs: dueAtMs(cell) } };
+  if ((condition.kind !== "keeping" && condition.kind !== "renewing") || op?.kind !== "put") return request;
+  const keptMs = dueAtMs(cell);
+  const isRenewed = condition.kind === "renewing" && keptMs !== undefined && (op.expiresAtMs ?? 0) > keptMs;
+  return isRenewed ? request : { ...request, op: { ...op, expiresAtMs: keptMs } };
 }

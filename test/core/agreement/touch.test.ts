@@ -87,6 +87,20 @@ test("a touch undoes no write, and a put that keeps the expiry undoes no touch",
   assert.deepEqual([late.statuses, late.state], [["overtaken"], LIVING]);
 });
 
+test("a put that renews its key takes the later expiry, and so undoes no touch", () => {
+  const condition = { kind: "renewing", versions: [LIVING.version] } as const;
+  const table = [
+    [9000, 7000, 9000],
+    [7000, 9000, 9000],
+    [9000, undefined, 9000],
+    [NEVER_MS, 7000, undefined],
+  ] as const;
+  for (const [touchedMs, putMs, expectedMs] of table) {
+    const { statuses, state } = judged(LIVING, { op: until(touchedMs) }, { op: putUntil(putMs), condition });
+    assert.deepEqual([statuses, state.expiresAtMs], [["done", "done"], expectedMs]);
+  }
+});
+
 test("a touch waits for a transaction, whose put keeps the expiry that the key has when it is locked", () => {
   const step = { kind: "lock", beganMs: 0, first: utf8("other"), since: at(11), patienceMs: 1 } as const;
   const lock = { step, op: putUntil(), condition: { kind: "keeping", versions: [LIVING.version] } } as const;

@@ -25,7 +25,7 @@ import { sentText } from "../../../util/sent-json.js";
 import type { Edge } from "../../edge/edge.js";
 import { HTTP_ITEMS } from "../../edge/json-limits.js";
 import type { TtlFrom } from "../expiry.js";
-import { keepingExpiry } from "../expiry.js";
+import { keepingExpiry, renewingExpiry } from "../expiry.js";
 import { hasJson, type ValueForm, valueFormIn, withJsonBytes } from "../json-values.js";
 import { catchRefusal, checkNames, type Fields, fieldsOf, parsedJson, refusal, refuseWith } from "../operations.js";
 import { conditionOfItem, withIfExists } from "../preconditions.js";
@@ -47,6 +47,7 @@ export function parseTransaction(
   body: Uint8Array,
   idKey: string | undefined,
   ttlFrom?: TtlFrom,
+  prefer?: string | string[],
 ): ParsedTransaction | Problem {
   return catchRefusal(() => {
     const fields = fieldsOf(parsedJson(body, HTTP_ITEMS), "");
@@ -58,7 +59,12 @@ export function parseTransaction(
     if (onlyWaits !== fields.onlyWait) throw refusal("onlyWait", 'takes "transaction" or "put"');
     const parser = new BatchParser(edge, { timeoutMs }, { idKey: undefined, ttlFrom });
     const reads = itemsOf(edge, fields, "reads", (item, place) => parser.read(item, place));
-    const writes = itemsOf(edge, fields, "writes", (item, place, index) => writeOf(parser, item, place, index));
+    const writes = itemsOf(edge, fields, "writes", (item, place, index) => {
+      const write = writeOf(parser, item, place, index);
+      return prefer === undefined
+        ? write
+        : { ...write, condition: renewingExpiry(edge, write.condition, prefer, index) };
+    });
     const checks = itemsOf(edge, fields, "checks", (item, place) => checkOf(edge, parser, item, place));
     if (onlyWaits && (writes.length === 0 || idKey !== undefined))
       throw refusal("onlyWait", "needs the writes of the refused transaction, and no Idempotency-Key");
