@@ -76,7 +76,9 @@ for (const [name, rewrite] of Object.entries(REWRITES)) {
         ["agreed", "5h", { ttl: "none" }, undefined],
         ["agreed", "5h", { ttl: "1h" }, 1],
         ["agreed", "none", {}, undefined],
-        ["brief", "5h", {}, 3],
+        ["brief", "5h", {}, 5],
+        ["brief", "1h", {}, 3],
+        ["brief", "5h", { ttl: "1h" }, 1],
         ["brief", "none", {}, undefined],
         ["brief", "none", { ttl: "1h" }, 1],
         ["brief", undefined, {}, 3],
@@ -94,6 +96,22 @@ for (const [name, rewrite] of Object.entries(REWRITES)) {
   });
 }
 
+test("a touch between the read and the write counts, and a put of a key that was not read replaces its expiry", async () => {
+  const brief = node.db.bucket("brief");
+  for (const key of ["updated", "read", "unread"]) await brief.put(key, 0, { ttl: "1h" });
+  await brief.update("updated", async () => (await brief.touch("updated", { ttl: "9h" })) && 1);
+  await brief.touch("unread", { ttl: "9h" });
+  await node.db.transaction(async (tx) => {
+    tx.put(brief, "unread", 1);
+    await tx.get(brief, "read");
+    await brief.touch("read", { ttl: "none" });
+    tx.put(brief, "read", 1);
+    await tx.get(brief, "read");
+    tx.put(brief, "read", 2);
+  });
+  assert.deepEqual((await brief.getMany(["updated", "read", "unread"])).map(hoursOf), [9, undefined, 3]);
+});
+
 test("a transaction's put follows its own earlier writes of a key that it has read", async () => {
   const rewritten = (bucket: string, key: string, first: (tx: Transaction) => void) =>
     node.db.transaction(async (tx) => {
@@ -107,6 +125,13 @@ test("a transaction's put follows its own earlier writes of a key that it has re
   );
   await rewritten("brief", "again", (tx) => tx.put("brief", "again", 1, { ttl: "none" }));
   assert.equal(hoursOf(await node.db.bucket("brief").get("again")), undefined);
+  for (const [ttl, hours] of [
+    ["9h", 9],
+    ["1h", 3],
+  ] as const) {
+    await rewritten("brief", "again", (tx) => tx.put("brief", "again", 1, { ttl }));
+    assert.equal(hoursOf(await node.db.bucket("brief").get("again")), hours);
+  }
   await rewritten("brief", "again", (tx) => tx.delete("brief", "again"));
   assert.equal(hoursOf(await node.db.bucket("brief").get("again")), 3);
 });

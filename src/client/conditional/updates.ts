@@ -12,6 +12,7 @@ import { unlessAborted, withRetries } from "../time/waiting.js";
 import { spoiledRead } from "../transactions/slips.js";
 import { stayQueued } from "../transactions/stay-queued.js";
 import type { GetOptions, GetResult, PutOptions, UpdateOptions } from "../types/options.js";
+import type { SentPutOptions } from "../values/expiry.js";
 import { FunctionReads } from "../values/function-reads.js";
 import type { Decode } from "../values/values.js";
 import { asQueuedCall, type QueuedCall } from "./call-queue.js";
@@ -24,7 +25,7 @@ import { namesExpiry, successorTtl } from "./successor-ttl.js";
 export interface UpdatedKey<Value> {
   readonly address: { readonly bucket: string; readonly key: string; readonly sort: string | undefined };
   read(options: GetOptions, decode: Decode): Promise<GetResult<Value>>;
-  write(bytes: Uint8Array, options: PutOptions & CallBounds): Promise<unknown>;
+  write(bytes: Uint8Array, options: SentPutOptions & CallBounds): Promise<unknown>;
 }
 
 type Change<Value> = (value: Value | undefined) => Value | undefined | Promise<Value | undefined>;
@@ -120,7 +121,7 @@ export class Update<Value> {
     const { bytes, contentType } = reads.encodeSuccessor(value, read, key.address.bucket, options.contentType);
     const expiry =
       read.found && !namesExpiry(options)
-        ? { ttl: await successorTtl(deps, "update", key.address, read.expiresAt !== undefined, options) }
+        ? { ttl: await successorTtl(deps, "update", key.address, read.expiresAt, options) }
         : undefined;
     // All tries of this write have the same idempotency key.
     const idempotencyKey =

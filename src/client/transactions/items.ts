@@ -10,7 +10,7 @@ import { checkBucket, checkFields, checkKey, hasNoVersion, versionOf } from "../
 import { badRequest, MurmurError } from "../errors.js";
 import { withSubject } from "../explanations/call-errors.js";
 import type { KeyOrCell } from "../types/options.js";
-import { type Expiry, expiryIn } from "../values/expiry.js";
+import { type Expiry, expiryIn, type Renewal } from "../values/expiry.js";
 import { described, type jsonOf } from "../values/json.js";
 import { encodeInPlace } from "../values/values.js";
 import type { TransactItems, TransactionCheck, TransactionDelete, TransactionKey, TransactionPut } from "./types.js";
@@ -19,7 +19,7 @@ export type SentCheck = Omit<TransactionCheck, "version">;
 
 export interface SentWrite extends SentCheck, Partial<ValueResponse> {
   readonly delete?: true;
-  readonly ttl?: Expiry;
+  readonly ttl?: Expiry | Renewal;
   readonly fence?: number | undefined;
 }
 

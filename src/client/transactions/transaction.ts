@@ -20,7 +20,7 @@ import { atMost, unlessAborted } from "../time/waiting.js";
 import { traceTransaction } from "../tracing/channels.js";
 import type { Bucket } from "../types/bucket-types.js";
 import type { KeyOrCell } from "../types/options.js";
-import { expiryAfter } from "../values/expiry.js";
+import { expiryAfter, Renewal } from "../values/expiry.js";
 import { FunctionReads } from "../values/function-reads.js";
 import { described, shown } from "../values/json.js";
 import { SchemaBucket } from "../values/schema.js";
@@ -220,7 +220,10 @@ class Run implements Transaction {
     if (earlier !== undefined && earlier.ttl === undefined) return write;
     const { value, expiresAt } = earlier === undefined ? this.see(name) : await this.asStored(earlier);
     if (value === undefined) return write;
-    return { ...write, ttl: await successorTtl(this.shared, "tx.put", address, expiresAt !== undefined, this.bounds) };
+    const ttl = await successorTtl(this.shared, "tx.put", address, expiryOf({ expiresAt })?.expiresAt, this.bounds);
+    // A node renews from the stored expiry. One that this function has given the key is compared here.
+    const isOwnExpiry = earlier !== undefined && !needsStoredExpiry(earlier);
+    return { ...write, ttl: isOwnExpiry && ttl instanceof Renewal ? ttl.ttl : ttl };
   }
 
   delete(bucket: string | Bucket, key: string, options: TransactionDeleteOptions = {}): void {
@@ -328,7 +331,8 @@ class Run implements Transaction {
   /** What a key will hold after a write. A function that writes it back without its expiry would make it permanent. */
   private async asStored(write: SentWrite): Promise<Stored> {
     const { shared, bounds } = this;
-    const { value, contentType, ttl } = write;
+    const { value, contentType } = write;
+    const ttl = write.ttl instanceof Renewal ? write.ttl.ttl : write.ttl;
     if (value === undefined) return {};
     if (ttl === "keep") {
       await this.fetch([checkedKey(write, "tx.put")]);
@@ -369,7 +373,7 @@ class Run implements Transaction {
   /** A node keeps only the expiry of a version that the write names, so such keys are read if the function has not. */
   private async writesToCommit(): Promise<Map<string, SentWrite>> {
     const writes = await Promise.all(this.writes.values());
-    const keeping = writes.filter(({ ttl }) => ttl === "keep").map((write) => checkedKey(write, "tx.put"));
+    const keeping = writes.filter(needsStoredExpiry).map((write) => checkedKey(write, "tx.put"));
     await this.fetch(keeping);
     for (const address of keeping) this.see(nameOf(address));
     return new Map(writes.map((write) => [nameOf(write), write]));
@@ -383,6 +387,10 @@ class Run implements Transaction {
       "this transaction has ended; use tx only until its function returns, and await each helper that takes it",
     );
   }
+}
+
+function needsStoredExpiry({ ttl }: SentWrite): boolean {
+  return ttl === "keep" || ttl instanceof Renewal;
 }
 
 /** The last write of a key counts, but the fence of an earlier one still guards it, and its expiry is the one to keep. */

@@ -17,6 +17,17 @@ import { kindOf, shown } from "./json.js";
 /** A `ttl` for a node, or the time of an `expiresAt`. */
 export type Expiry = string | Date | undefined;
 
+/**
+ * The expiry of a put that begins the `ttl` of its bucket again, but never shortens the life of its key. It is sent with
+ * `Prefer: renew`. `ttl` is the better one of a duration and `keep`, for a cluster that ignores this preference.
+ */
+export class Renewal {
+  constructor(readonly ttl: string) {}
+}
+
+/** The options of a put, which may be that of an `update`. */
+export type SentPutOptions = Omit<PutOptions, "ttl"> & { readonly ttl?: PutOptions["ttl"] | Renewal };
+
 /** An earlier time is most likely one in seconds, and would let the value expire at once. */
 export const EXPIRY_MS_MIN: number = Date.UTC(1971, 0);
 
@@ -63,22 +74,29 @@ export function expiryAfter(expiry: Expiry | number): Date | undefined {
 }
 
 /** The `ttl` of a single put, and the headers that belong to it. */
-export function sentTtl(expiry: Expiry): { ttl: string | undefined; headers: readonly string[] } {
+export function sentTtl(expiry: Expiry | Renewal): { ttl: string | undefined; headers: readonly string[] } {
+  if (expiry instanceof Renewal) return { ttl: expiry.ttl, headers: ["Prefer", "renew"] };
   if (!(expiry instanceof Date)) return { ttl: expiry, headers: [] };
   const nowMs = Date.now();
   return { ttl: timeLeft(expiry, nowMs), headers: ["Murmur-Ttl-From", String(nowMs)] };
 }
 
 /** The same for the writes of a batch or a transaction. */
-export function withSentTtls<Write extends { readonly ttl?: Expiry }>(
+export function withSentTtls<Write extends { readonly ttl?: Expiry | Renewal }>(
   writes: readonly Write[],
 ): { writes: readonly Write[]; headers: readonly string[] } {
-  if (!writes.some(({ ttl }) => ttl instanceof Date)) return { writes, headers: [] };
+  if (!writes.some(({ ttl }) => ttl instanceof Date || ttl instanceof Renewal)) return { writes, headers: [] };
   const nowMs = Date.now();
-  const mask = writes.reduceRight((bits, { ttl }) => 2n * bits + BigInt(ttl instanceof Date), 0n);
+  const maskOf = (kind: typeof Date | typeof Renewal) =>
+    writes.reduceRight((bits, { ttl }) => 2n * bits + BigInt(ttl instanceof kind), 0n).toString(16);
+  const [dated, renewed] = [maskOf(Date), maskOf(Renewal)];
+  const textOf = (ttl: Write["ttl"]) => (ttl instanceof Date ? timeLeft(ttl, nowMs) : sentTtl(ttl).ttl);
   return {
-    writes: writes.map((write) => (write.ttl instanceof Date ? { ...write, ttl: timeLeft(write.ttl, nowMs) } : write)),
-    headers: ["Murmur-Ttl-From", `${nowMs};writes=${mask.toString(16)}`],
+    writes: writes.map((write) => ({ ...write, ttl: textOf(write.ttl) })),
+    headers: [
+      ...(dated === "0" ? [] : ["Murmur-Ttl-From", `${nowMs};writes=${dated}`]),
+      ...(renewed === "0" ? [] : ["Prefer", `renew=${renewed}`]),
+    ],
   };
 }
 

@@ -74,3 +74,26 @@ test("both clients get the same results from nodes of both releases", { skip }, 
     assert.doesNotMatch(metrics, /^murmur_malformed_frames_total\S* [1-9]/m, `${id} did not understand a message`);
   }
 });
+
+test("beside a member of the previous release, an update renews a key and never shortens its life", {
+  skip,
+}, async (context) => {
+  const { cluster, nodes } = await createCluster({ buckets: { logins: { writes: "agreed", ttl: "3h" } } });
+  context.after(() => cluster.stop());
+  (nodes[2] as TestNode).launch = await launchOf(release, cluster.file);
+  await cluster.start();
+
+  for (const { id, url } of nodes) {
+    await using db = new MurmurClient({ nodes: [url], onlyGivenNodes: true, timeoutMs: PATIENCE_MS });
+    const logins = db.bucket("logins");
+    const keys = ["update-1", "update-9", "transaction-1", "transaction-9"].map((name) => `${id}-${name}`);
+    for (const key of keys) await logins.put(key, 0, { ttl: `${key.at(-1)}h` });
+    for (const key of keys.slice(0, 2)) await logins.update(key, () => 1);
+    await db.transaction(async (tx) => {
+      await tx.getMany(logins, keys.slice(2));
+      for (const key of keys.slice(2)) tx.put(logins, key, 1);
+    });
+    const hours = (await logins.getMany(keys)).map(({ expiresAt }) => (Number(expiresAt) - Date.now()) / 3_600_000);
+    assert.deepEqual(hours.map(Math.round), [3, 9, 3, 9], id);
+  }
+});
