@@ -16,6 +16,7 @@ import { textOf } from "../../util/bytes.js";
 import { compact, jsonAt, tryParseJson } from "../../util/exact-json.js";
 import { essenceOf, JSON_TYPE } from "../../util/json-value.js";
 import { parseStoredName } from "../../util/redis-keys.js";
+import { parseTimeMs } from "../../util/times.js";
 
 /** One write of a key, or of a cell of it. */
 export interface Write {
@@ -152,7 +153,7 @@ function valuesOfRead(read: Record<string, unknown>): readonly Put[] {
 }
 
 function checkedExpiry(expiresAt: unknown): string | undefined {
-  if (expiresAt === undefined || (typeof expiresAt === "string" && !Number.isNaN(Date.parse(expiresAt))))
+  if (expiresAt === undefined || (typeof expiresAt === "string" && parseTimeMs(expiresAt) !== undefined))
     return expiresAt;
   throw new InvalidRecord(
     `expiresAt: expected a time such as 2027-01-01T00:00:00Z, found ${JSON.stringify(expiresAt)}`,

@@ -1,8 +1,10 @@
 /**
  * The writes that turn the present content of a key or cell into its past one, for each type.
  */
+
 import { DEFAULT_LIMITS } from "../../core/config/limits.js";
 import { jsonAt, membersOf } from "../../util/exact-json.js";
+import { parseTimeMs } from "../../util/times.js";
 import type { OpBody, Write } from "../export/exported.js";
 import { mapEdits } from "./map-edits.js";
 
@@ -152,7 +154,7 @@ export function hasSameExpiry(a: Content, b: Content): boolean {
 }
 
 function expiryOf({ expiresAt }: Content): number {
-  return expiresAt === undefined ? Number.MAX_SAFE_INTEGER : Date.parse(expiresAt);
+  return expiresAt === undefined ? Number.MAX_SAFE_INTEGER : (parseTimeMs(expiresAt) as number);
 }
 
 /** The difference of two counts may be more than one increment can add. */

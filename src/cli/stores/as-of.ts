@@ -6,6 +6,7 @@ import type { Reach, RestorablePeriod } from "../../backup/archive/reach.js";
 import { backupsIn } from "../../backup/backup-folder.js";
 import { ARCHIVE_STEP_MS, lastCutMs } from "../../core/config/archive.js";
 import { parseDurationMs } from "../../util/text.js";
+import { parseTimeMs } from "../../util/times.js";
 import { usage } from "../exit.js";
 import { type ArchiveOptions, clusterFolderOf, reachIn } from "./archive-folder.js";
 
@@ -22,17 +23,14 @@ interface TimeOptions {
   readonly nowMs?: number;
 }
 
-const INSTANT = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|UTC|GMT|[+-]\d\d(?::?\d\d)?)$/;
-/** The time in the name of a backup, which has no colons. */
-const BACKUP_TIME = /T(\d\d)-(\d\d)-(\d\d)Z$/;
 const UNIT_WORD = / ?(s(?:ec(?:ond)?s?)?|m(?:in(?:ute)?s?)?|h(?:ours?|rs?)?|d(?:ays?)?|w(?:eeks?)?)(?: |$)/g;
 
 /** The cut that a time names. */
 export function cutNamed(text: string, options: TimeOptions = {}): number | "latest" {
   const { option = "--as-of", roundsUp = false, nowMs = Date.now() } = options;
   if (text === "latest") return text;
-  const atMs = relativeMs(text, nowMs) ?? instantMs(text);
-  if (atMs !== undefined) return lastCutMs(roundsUp ? atMs + ARCHIVE_STEP_MS - 1 : atMs);
+  const atMs = relativeMs(text, nowMs) ?? parseTimeMs(text, { takesDay: false });
+  if (atMs !== undefined && atMs >= 0) return lastCutMs(roundsUp ? atMs + ARCHIVE_STEP_MS - 1 : atMs);
 
   const expected = 'a time with its zone such as 2026-12-20T14:02Z, or "15 minutes ago", or latest';
   throw usage(`${option}: expected ${expected}, found ${JSON.stringify(text)}`);
@@ -42,15 +40,6 @@ function relativeMs(text: string, nowMs: number): number | undefined {
   if (!text.endsWith(" ago")) return undefined;
   const agoMs = parseDurationMs(text.slice(0, -" ago".length).replace(UNIT_WORD, (_, unit) => unit[0]));
   return agoMs !== undefined && agoMs <= nowMs ? nowMs - agoMs : undefined;
-}
-
-function instantMs(text: string): number | undefined {
-  const [, day, time, zone] = INSTANT.exec(text.toUpperCase().replace(BACKUP_TIME, "T$1:$2:$3Z")) ?? [];
-  if (day === undefined || zone === undefined) return undefined;
-  const offset = /^[A-Z]/.test(zone) ? "Z" : zone.padEnd("+0000".length, "0");
-  const atMs = Date.parse(`${day}T${time}${offset}`);
-  // `Date` would take 30 February for a day in March.
-  return atMs >= 0 && instantText(Date.parse(day)).startsWith(day) ? atMs : undefined;
 }
 
 export function instantText(atMs: number): string {

@@ -7,7 +7,9 @@
  *     ops   sha256:9f86d0…  admin
  *     shop  sha256:60303a…  read write:carts,sessions until:2027-01-31T00:00:00Z
  */
+
 import { createHash, randomBytes } from "node:crypto";
+import { parseTimeMs } from "../../util/times.js";
 
 export const ROLES = ["read", "write", "admin", "metrics", "backup"] as const;
 export type Role = (typeof ROLES)[number];
@@ -74,9 +76,10 @@ export function parseToken(line: string): TokenRecord | undefined {
   const [id = "", hashed = "", ...words] = line.trim().split(/\s+/);
   const [, hash] = HASH.exec(hashed) ?? [];
   const until = words.at(-1)?.startsWith(UNTIL) ? words.pop()?.slice(UNTIL.length) : undefined;
-  const expiresAtMs = until === undefined ? undefined : Date.parse(until);
+  const expiresAtMs = until === undefined ? undefined : parseTimeMs(until);
   const grants = words.flatMap((grant) => parseGrant(grant) ?? []);
-  const isWhole = grants.length > 0 && grants.length === words.length && !Number.isNaN(expiresAtMs);
+  const isDated = until === undefined || expiresAtMs !== undefined;
+  const isWhole = grants.length > 0 && grants.length === words.length && isDated;
   if (!NAME.test(id) || hash === undefined || !isWhole) return undefined;
   return { id, hash, grants, ...(expiresAtMs === undefined ? {} : { expiresAtMs }) };
 }
@@ -88,7 +91,8 @@ export function parseTokens(text: string, path: string): TokenRecord[] {
     if (bare.trim() === "") return [];
     const token = parseToken(bare);
     if (token !== undefined) return token;
-    throw new Error(`${path}:${index + 1}: expected an id, sha256:HASH and roles such as read or write:carts`);
+    const expiry = bare.includes(UNTIL) ? `, and a time with its zone as in ${UNTIL}2030-01-01T00:00:00Z` : "";
+    throw new Error(`${path}:${index + 1}: expected an id, sha256:HASH and roles such as read or write:carts${expiry}`);
   });
 }
 
