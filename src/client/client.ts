@@ -165,6 +165,7 @@ export type {
   NarrowedRead,
   TransactItems,
   Transaction,
+  TransactionCell,
   TransactionCheck,
   TransactionDelete,
   TransactionDeleteOptions,
@@ -257,10 +258,12 @@ export type {
   UpdateOptions,
   WriteResult,
 } from "./types/options.js";
+export type { Duration, Instant, ZonedDateTime } from "./types/temporal.js";
 
-// Programs whose `lib` lacks `esnext.disposable` need this to compile the class below. Elsewhere it adds nothing.
+// Programs whose `lib` lacks `esnext.disposable` need this to compile the client, its locks and its subscriptions. Elsewhere it adds nothing.
 declare global {
   interface SymbolConstructor {
+    readonly dispose: unique symbol;
     readonly asyncDispose: unique symbol;
   }
 }
@@ -330,7 +333,7 @@ export class MurmurClient<DefaultLevel extends string = string> {
       onYielded: options.onYielded,
       isForCli: headersFor !== undefined,
       levels: levelsOf(options, NO_LEVELS),
-      useBigInt: options.useBigInt === true,
+      useBigInt: options.useBigInt !== false,
       mayHedge: options.hedge !== "never",
       ...this.admission(() => this.isClosed),
       drain: new Drain(),
@@ -643,7 +646,7 @@ export class MurmurClient<DefaultLevel extends string = string> {
    * The signals of this client's locks fire next. Each lock is released when the task of `lead` has ended, or at its
    * `release`. This call waits for that for a second at most; a lock whose task goes on ends by its ttl.
    *
-   * After `await using db = new MurmurClient(…)`, the end of the block closes the client.
+   * After `await using db = new MurmurClient(…)`, the end of the block closes the client with `drain`.
    */
   async close(options?: CloseOptions): Promise<void> {
     const drainMs = drainMsOf(options);
@@ -660,7 +663,7 @@ export class MurmurClient<DefaultLevel extends string = string> {
   }
 
   [Symbol.asyncDispose](): Promise<void> {
-    return this.close();
+    return this.close({ drain: true });
   }
 
   private rethrow(name: keyof MurmurClient & string): (error: unknown) => never {

@@ -12,8 +12,8 @@ type Members = Record<string | number, unknown>;
 const MANY_DIGITS = new RegExp("\\d".repeat(16));
 
 /**
- * The value of a text, or undefined if the text is not JSON. An integer is a BigInt if its double would be written with
- * other digits, which is never so for what JavaScript has written. With `useBigInt`, every unsafe integer is one.
+ * The value of a text, or undefined if the text is not JSON. With `useBigInt`, every unsafe integer without an exponent is
+ * a BigInt. Otherwise it is one only if its double would be written with other digits.
  */
 export function parseWithBigInts(json: string, useBigInt: boolean): unknown {
   const value = tryParseJson(json);

@@ -11,20 +11,12 @@ export interface ForeignSetting {
   readonly note?: string;
 }
 
-/** The names that are options of single calls too. The client refuses a call with them, so they must not grow. */
-export const OPTION_SPELLINGS = {
-  consistency: "consistency consistencylevel",
-  read: "r pr consistentread consistent readconsistency readconcern readlevel readquorum",
-  write: "w pw dw writeconsistency writeconcern writelevel writequorum",
-  datacenter: "datacenter localdatacenter localdc",
-} as const;
-
 /** The names are in lower case, without the marks between their words. */
 const SETTINGS: readonly (readonly [names: string, setting: ForeignSetting])[] = [
   ["n nval rf replicas replicationfactor defaultkeyspacerf", { ours: "replication" }],
-  [`${OPTION_SPELLINGS.consistency} level quorum cl defaultconsistency`, { ours: "consistency" }],
-  [`${OPTION_SPELLINGS.read} read readconsistencylevel`, { ours: "read" }],
-  [`${OPTION_SPELLINGS.write} write rw writeconsistencylevel`, { ours: "write" }],
+  ["consistency consistencylevel level quorum cl defaultconsistency", { ours: "consistency" }],
+  ["r pr consistentread readconsistency readconcern readlevel readquorum read readconsistencylevel", { ours: "read" }],
+  ["w pw dw writeconsistency writeconcern writelevel writequorum write rw writeconsistencylevel", { ours: "write" }],
   ["speculativeretry speculativeexecution speculativeexecutionpolicy", { ours: "hedge" }],
   ["defaulttimetolive timetolive defaultttl expiry bitcaskexpiry expirysecs ex expire expires", { ours: "ttl" }],
   ["allowmult siblings dvvenabled lastwritewins lww datatype buckettype", { ours: "type" }],
@@ -43,7 +35,7 @@ const SETTINGS: readonly (readonly [names: string, setting: ForeignSetting])[] =
   ["rpcaddress", { ours: "bind" }],
   ["nativetransportport rpcport listenerhttpinternal listenerprotobufinternal", { ours: "http" }],
   ["storageport handoffport", { ours: "peer" }],
-  [`${OPTION_SPELLINGS.datacenter} dc`, { ours: "datacenter" }],
+  ["datacenter localdatacenter localdc dc", { ours: "datacenter" }],
   ["datafiledirectories commitlogdirectory datadir platformdatadir", { ours: "data" }],
   ["commitlogsync", { ours: "durability" }],
   ["authenticator authorizer", { ours: "tokensFile" }],
@@ -63,7 +55,6 @@ const SETTINGS: readonly (readonly [names: string, setting: ForeignSetting])[] =
   ["storagebackend backend compaction partitioner", { note: "there is one storage engine, and one partitioner" }],
 ];
 
-/** Riak's `consistent` is a bucket's setting, and other stores have it as an option of a read. The later row wins. */
 const BY_NAME: ReadonlyMap<string, ForeignSetting> = new Map(
   SETTINGS.flatMap(([names, setting]) => names.split(" ").map((name) => [name, setting] as const)),
 );

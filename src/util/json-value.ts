@@ -1,8 +1,10 @@
 /**
  * Conversion of stored values: from bytes and a content type to JavaScript values, and from these to JSON. Pure.
  */
+
 import { parseWithBigInts, stringifyWithBigInts } from "./big-integers.js";
 import { asBuffer } from "./bytes.js";
+import { spellingOf } from "./json-spelling.js";
 
 export const JSON_TYPE = "application/json";
 export const TEXT_TYPE = "text/plain; charset=utf-8";
@@ -19,6 +21,9 @@ export function decodeValue(bytes: Uint8Array, contentType: string): unknown {
   return essence.startsWith("text/") ? asBuffer(bytes).toString("utf8") : ownBytes(bytes);
 }
 
+/** A long integer, or the end of an instant. */
+const MAY_NEED_SPELLING = /(?<![\d.])\d{16}|\dZ"/;
+
 /**
  * The JSON of a value with its BigInts. Throws where JSON would keep only `{}`, as of a Set or a promise, or only `null`,
  * as of Infinity.
@@ -26,7 +31,7 @@ export function decodeValue(bytes: Uint8Array, contentType: string): unknown {
 export function jsonOfValue(value: unknown): string | undefined {
   const json = stringifyWithBigInts(value);
   if (json?.includes("{}") || json?.includes("null")) stringifyWithBigInts(value, refuseEmptied);
-  return json;
+  return MAY_NEED_SPELLING.test(json ?? "") ? stringifyWithBigInts(value, spellingOf(true)) : json;
 }
 
 /** The content type without its parameters. */
@@ -47,7 +52,7 @@ export function isPlain(object: object): boolean {
 }
 
 function jsonOrBytes(bytes: Uint8Array): unknown {
-  const value = parseWithBigInts(asBuffer(bytes).toString("utf8"), false);
+  const value = parseWithBigInts(asBuffer(bytes).toString("utf8"), true);
   return value === undefined ? ownBytes(bytes) : value;
 }
 

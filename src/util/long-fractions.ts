@@ -8,7 +8,9 @@
  * - the double is too long to be hit by chance, or
  * - it is still in its field of the object that was read, or at its place in the value that the result replaces.
  */
+
 import { type DigitsOf, eachNumberIn, isBigInt, stringifyWithBigInts } from "./big-integers.js";
+import { spellingOf } from "./json-spelling.js";
 
 /** A double keeps any 15 digits, unless the exponent is extreme. V8 searches much faster without a count in braces. */
 const LONG_NUMBER = new RegExp("[\\d.]".repeat(16));
@@ -56,7 +58,8 @@ export class LongFractions {
   restore(value: unknown, json: string, key = ""): string {
     if (this.digits.size === 0) return json;
     this.compareDigits();
-    return stringifyWithBigInts(value, this.digitsFor(key)) as string;
+    const [kept, spelt] = [this.digitsFor(key), spellingOf(this.useBigInt)];
+    return stringifyWithBigInts(value, (...member) => kept(...member) ?? spelt(...member)) as string;
   }
 
   private noteFields(value: unknown, doubles: ReadonlySet<number>): void {
@@ -122,11 +125,13 @@ function mayBeRounded(json: string): boolean {
   return LONG_NUMBER.test(json) || EXTREME_EXPONENT.test(json);
 }
 
-/** Another spelling of the same value is no loss, such as 19.99 for 19.990. */
+/** Another spelling of the same value is no loss: 19.99 for 19.990, or for 19.989999999999998, as C's `%.17g` prints it. */
 function isRoundedFraction(digits: string): boolean {
   if (!mayBeRounded(digits) || !/[.eE]/.test(digits)) return false;
-  const written = String(Number(digits));
-  return written !== digits && significantOf(written) !== significantOf(digits);
+  const double = Number(digits);
+  if (String(double) === digits) return false;
+  const significant = significantOf(digits);
+  return significant !== significantOf(String(double)) && significant !== significantOf(double.toPrecision(17));
 }
 
 function isDistinct(double: number): boolean {

@@ -1,8 +1,7 @@
 /** What people who know Cassandra or Riak try with the CLI and the client, and where the messages lead them. */
 import assert from "node:assert/strict";
-import { after, before, type TestContext, test } from "node:test";
+import { after, before, test } from "node:test";
 import { looksLikeSeconds } from "../../src/client/admin/buckets.js";
-import { forgetWarnings } from "../../src/client/checks/option-checks.js";
 import { MurmurClient } from "../../src/client/client.js";
 import { meantHedgePolicy } from "../../src/core/config/hedge-policy.js";
 import { startCluster } from "../../src/testing/start.js";
@@ -18,14 +17,6 @@ after(() => node.stop());
 async function outputOf(line: string): Promise<string> {
   const { stdout, stderr } = await murmur([...line.split(" "), "--node", node.url]);
   return stdout + stderr;
-}
-
-async function warningsOf(context: TestContext, call: () => Promise<unknown>): Promise<string> {
-  forgetWarnings();
-  const { mock } = context.mock.method(process, "emitWarning", () => {});
-  await call();
-  mock.restore();
-  return mock.calls.map(({ arguments: [text] }) => text).join("\n");
 }
 
 test("an unknown option or command points to ours", async () => {
@@ -60,7 +51,7 @@ test("an unknown option or command points to ours", async () => {
   assert.match(await outputOf("put users ada -xyz"), /begins with a dash/);
 });
 
-test("the client points to our names, and goes on ignoring what it has ignored", async (context) => {
+test("the client points to our names", async () => {
   const { db } = node;
   const cases = [
     [{ n_val: 1 }, /did you mean replication\?/],
@@ -71,15 +62,11 @@ test("the client points to our names, and goes on ignoring what it has ignored",
   ] as const;
   for (const [options, remedy] of cases) await assert.rejects(db.createBucket("b", options as object), remedy);
 
-  const read = () => db.bucket("users").get("ada", { speculativeRetry: "99p" } as object);
-  assert.match(await warningsOf(context, read), /does nothing; did you mean hedge\?/);
-  const write = () => db.bucket("users").put("ada", 1, { writeConsistencyLevel: "ONE" } as object);
-  assert.match(await warningsOf(context, write), /does nothing; did you mean consistency\?/);
-  const list = () => db.bucket("users").keys({ fetchSize: 1 } as object);
-  assert.match(await warningsOf(context, list), /does nothing; did you mean limit\?/);
+  const users = db.bucket("users");
+  await assert.rejects(users.get("ada", { speculativeRetry: "99p" } as object), /did you mean hedge\?/);
+  await assert.rejects(users.put("ada", 1, { writeConsistencyLevel: "ONE" } as object), /did you mean consistency\?/);
   assert.throws(() => new MurmurClient([node.url] as never), /as an option: \{ nodes:/);
-  const connect = () => new MurmurClient(node.url, { keyspace: "shop" } as object).close();
-  assert.match(await warningsOf(context, connect), /does nothing; each call names its bucket/);
+  assert.throws(() => new MurmurClient(node.url, { keyspace: "shop" } as object), /each call names its bucket/);
 });
 
 test("a surplus argument is not printed, because it may be a token", async () => {

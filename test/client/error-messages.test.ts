@@ -161,7 +161,7 @@ function withOptions(given: readonly unknown[], options: object): readonly unkno
   return at < 0 ? given : given.with(at, { ...Object(given[at]), ...options });
 }
 
-/** Options that a call does not take would only be warned of. */
+/** Options that a call does not take may be ignored. */
 function takes(call: string, options: object): boolean {
   const names: ReadonlySet<string> | undefined = Object(OPTION_NAMES)[CHECKED_AS[call] ?? call];
   return Object.keys(options).every((name) => names?.has(name) ?? name === "timeoutMs");
@@ -242,9 +242,9 @@ test("the first call of a client, which knows no bucket yet, is told the call th
     ["tallies", "addMany", [[["k", 1]]], /addMany addresses no cells; use db\.batch/],
     ["tallies", "addMany", [[["k", 1]], { sort: "a" }], /addMany addresses no cells; use db\.batch/],
     ["rows", "delete", ["k"], /deleteAllCells\(\)/],
-    ["rows", "range", ["k", { gt: "m5" }], /after\? It excludes its sort key, and from includes it/],
+    ["rows", "range", ["k", { gt: "m5" }], /unknown option "gt"; it takes from, to, /],
     ["rows", "deleteCells", ["k", { after: "m5" }], /not "m5"/],
-    ["jobs", "put", ["k", 1, { "If-Match": "x" }], /unknown option "If-Match"; did you mean version/],
+    ["jobs", "put", ["k", 1, { "If-Match": "x" }], /unknown option "If-Match"; it takes .* version/],
   ];
   for (const [name, call, given, remedy] of cases) {
     const db = new MurmurClient(node.url, { timeoutMs: 30_000 });

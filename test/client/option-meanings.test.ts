@@ -1,8 +1,8 @@
 /**
  * Each call with each option of the other calls, and with the usual names of DynamoDB, Redis and Cassandra.
  *
- * Where a call's result depends on what the option asks for, the option changes the request or is refused. Elsewhere the
- * call is served. This file has its own tables of both, so that it does not just repeat those of the client.
+ * A foreign name is always refused. Where a call's result depends on what one of our options asks for, the option changes
+ * the request or is refused. Elsewhere the call is served. This file has its own tables of both, so that it does not just repeat those of the client.
  */
 
 import assert from "node:assert/strict";
@@ -37,7 +37,7 @@ const OPTIONS = {
     KeyConditionExpression: "a",
     filter: () => true,
   },
-  start: { from: "a", after: "a", ExclusiveStartKey: {}, pageState: "a", cursor: "1", offset: 5, gte: "a" },
+  start: { from: "a", after: "a", ExclusiveStartKey: {}, pageState: "a", offset: 5, gte: "a" },
   end: { to: "z", until: "z", lt: "z" },
   limit: { limit: 5, Limit: 5, COUNT: 5 },
   wait: { waitMs: 60_000 },
@@ -48,6 +48,7 @@ const OPTIONS = {
     hedge: "never",
     readRepair: "never",
     partial: true,
+    runsMax: 5,
     return: "representation",
     priority: "background",
     coalesceMs: 0,
@@ -232,7 +233,9 @@ async function mistakesOf(matters: readonly Wish[], run: (options: never) => Pro
   const mistakes: string[] = [];
   for (const { wish, name, value } of eachOption()) {
     const outcome = await outcomeOf(() => run({ [name]: value } as never));
-    if (!matters.includes(wish)) {
+    if (!OUR_NAMES.has(name)) {
+      if (typeof outcome === "string" || !outcome.message.includes(name)) mistakes.push(`${name} is not refused`);
+    } else if (!matters.includes(wish)) {
       if (typeof outcome !== "string") mistakes.push(`${name} is refused without need: ${outcome.message}`);
     } else if (outcome === plain) mistakes.push(`${name} is ignored`);
     else if (typeof outcome !== "string" && !outcome.message.includes(name)) mistakes.push(`${name} is not named`);
@@ -288,7 +291,7 @@ test("subscribe refuses filters that it does not have, and a position to replay 
   const closed = new MurmurClient({ nodes: cluster.urls });
   await closed.close();
   for (const { wish, name, value } of eachOption()) {
-    const isRefused = ["prefix", "filter", "start"].includes(wish) && name !== "pattern";
+    const isRefused = !OUR_NAMES.has(name) || (["prefix", "filter", "start"].includes(wish) && name !== "pattern");
     const subscribed = closed.subscribe("news", () => {}, { [name]: value });
     await assert.rejects(subscribed, { code: isRefused ? "bad-request" : "closed" }, name);
   }
@@ -298,7 +301,7 @@ test("watch refuses selections and levels that it does not have", async () => {
   const closed = new MurmurClient({ nodes: cluster.urls });
   await closed.close();
   for (const { wish, name, value } of eachOption()) {
-    const isRefused = [...READ, ...SELECT, "cell"].includes(wish) && name !== "sort";
+    const isRefused = !OUR_NAMES.has(name) || [...READ, ...SELECT].includes(wish);
     const first = closed
       .bucket("b")
       .watch("k", { [name]: value })
@@ -316,8 +319,8 @@ test("options without a value, and values that ask for nothing, are not refused"
   await bucket.add("k", 1, unset);
   await bucket.delete("k", unset);
   await bucket.range("k", unset);
-  await bucket.put("k", 1, { NX: false, overwrite: true, level: "debug", session: "a", port: 1 } as never);
-  await bucket.range("k", { ScanIndexForward: true, order: "ASC", offset: 0, ConsistentRead: false } as never);
+  await bucket.put("k", 1, { merge: false, reverse: false, hedge: "p95" } as never);
+  await bucket.range("k", { pattern: false } as never);
   const shared = { consistency: "ALL", ttl: "1h" };
   await db.batch({ reads: [spread(ITEM, shared)], writes: [spread({ ...ITEM, value: 1 }, shared)] }, shared);
 });
@@ -325,8 +328,8 @@ test("options without a value, and values that ask for nothing, are not refused"
 test("a refusal names the option to use, and rejects the promise", async () => {
   const bucket = db.bucket("b");
   const table: [Promise<unknown>, RegExp][] = [
-    [bucket.put("k", 1, { ifNotExists: true } as never), /"ifNotExists"; did you mean ifAbsent\?/],
-    [bucket.put("k", 1, { EX: 60 } as never), /did you mean ttl\? .* milliseconds/],
+    [bucket.put("k", 1, { ifNotExists: true } as never), /"ifNotExists"; it takes .* ifAbsent/],
+    [bucket.put("k", 1, { EX: 60 } as never), /did you mean ttl\? It takes a duration/],
     [bucket.put("k", 1, 60 as never), /put takes its options as an object, not 60/],
     [bucket.put("k", 1, { ifAbsent: "true" } as never), /ifAbsent takes true or false/],
     [bucket.put("k", 1, { consistency: "ALL", w: "ONE" }), /consistency is ALL, and w is ONE/],
@@ -334,14 +337,13 @@ test("a refusal names the option to use, and rejects the promise", async () => {
     [bucket.add("k", 1, { EX: 60 } as never), /did you mean ttl\?/],
     [bucket.keys("tmp:" as never), /keys takes its options as an object/],
     [bucket.keys({ sort: "asc" } as never), /one order/],
-    [bucket.keys({ order: "asc" } as never), /the order of their hashes/],
     [bucket.range("k", { cursor: "a", reverse: true } as never), /did you mean after\? It takes the next of a page/],
-    [bucket.range("k", { pageState: "a" } as never), /did you mean after\?/],
-    [bucket.range("k", { gte: "a" } as never), /did you mean from\?/],
+    [bucket.keys({ pageSize: 5 } as never), /did you mean limit\?/],
+    [bucket.keys({ key: "a" } as never), /did you mean prefix\?/],
     [bucket.deleteCells("k", { after: "a" }), /after takes the next of a page, unchanged/],
     [bucket.deleteAllCells("k", { prefix: "" }), /prefix is empty, and all cells would be deleted/],
     [bucket.deleteAllCells("k", { after: undefined } as never), /did you mean from\?/],
-    [bucket.lock("k", { ...LOCK, ifAvailable: true } as never), /did you mean waitMs\?/],
+    [bucket.lock("k", { ...LOCK, wait: 5 } as never), /did you mean waitMs\?/],
     [db.batch({ writes: [{ ...ITEM, value: 1 }] }, { ttl: "1s" } as never), /give ttl to each item/],
     [db.batch({ reads: [spread(ITEM, { r: "ALL" })] }), /reads\[0\]: .* the whole batch has one consistency/],
   ];

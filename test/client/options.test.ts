@@ -31,7 +31,10 @@ test("a call that removes something is refused if it has an unknown option, and 
   const bucket = db.bucket("b");
   const write = { bucket: "b", key: "k" };
   const table: [() => Promise<unknown>, RegExp][] = [
-    [() => bucket.deleteCells("k", untyped({ until: "2026" })), /deleteCells: unknown option "until"; did you mean to/],
+    [
+      () => bucket.deleteCells("k", untyped({ until: "2026" })),
+      /deleteCells: unknown option "until"; it takes from, to/,
+    ],
     [() => bucket.deleteCells("k", untyped({ form: "2026" })), /unknown option "form"; did you mean from\?/],
     [() => bucket.deleteCells("k", untyped({ until: undefined })), /unknown option "until"/],
     [() => bucket.deleteCells("k", untyped({ to: undefined })), /to is undefined, and all cells would be deleted/],
@@ -67,37 +70,29 @@ test("options that cannot change what a delete removes are allowed, so that one 
     ["PUT", "GET", "DELETE"],
   );
   await new Promise((resolve) => setImmediate(resolve));
-  assert.ok(warnings.every((warning) => !warning.includes("clone")));
-  assert.ok(warnings.includes(`delete: the unknown option "ttl" does nothing; ${TAKEN_BY_DELETE}`));
+  assert.deepEqual(warnings, []);
 });
 
-const TAKEN_BY_DELETE =
-  "it takes consistency, r, w, timeoutMs, signal, sort, context, idempotencyKey, hedge, stamp, version, ifVersion, fence";
-
-test("no unknown option can turn a read into another request", async () => {
-  const options = { method: "DELETE", isWrite: true, path: () => "/v1/buckets/b/partitions/k", body: () => "{}" };
-  cluster.node("n1").instead = (_asked, response) => reply(response, 200, { cells: [], keys: [], results: [] });
-  await db.bucket("b").range("k", untyped(options));
-  await db.bucket("b").keys(untyped(options));
-  await db.batch(untyped({ reads: [], ...options }));
-  assert.deepEqual(
-    cluster.asked.map(({ method, path }) => `${method} ${path}`),
-    ["GET /v1/buckets/b/partitions/k", "GET /v1/buckets/b/keys", "POST /v1/batch"],
-  );
-});
-
-test("any other call is served, with one warning, if its result does not depend on the unknown option", async () => {
+test("a read and a write refuse a name that is not ours, and a write refuses to merge", async () => {
   const users = db.bucket("users");
-  for (const key of ["a", "b"]) {
-    await users.put(key, 1, untyped({ timeoutMS: 100 }));
-    await users.get(key, untyped({ hegde: "never" }));
-  }
-  assert.equal(cluster.asked.length, 4);
-  await new Promise((resolve) => setImmediate(resolve));
-  assert.deepEqual(warnings, [
-    'put: the unknown option "timeoutMS" does nothing; did you mean timeoutMs?',
-    'get: the unknown option "hegde" does nothing; did you mean hedge?',
-  ]);
+  const write = { bucket: "users", key: "a", value: 1 };
+  const table: [() => Promise<unknown>, RegExp][] = [
+    [() => users.put("a", 1, untyped({ timeoutMS: 100 })), /unknown option "timeoutMS"; did you mean timeoutMs\?/],
+    [() => users.get("a", untyped({ hegde: "never" })), /unknown option "hegde"; did you mean hedge\?/],
+    [() => users.range("a", untyped({ path: () => "/v1/buckets/b" })), /unknown option "path"/],
+    [() => users.put("a", 1, untyped({ dryRun: false })), /unknown option "dryRun"/],
+    [() => users.put("a", 1, untyped({ merge: true })), /"merge"; .* a put replaces the whole value/],
+    [() => users.update("a", () => 1, untyped({ merge: true })), /"merge"/],
+    [() => users.put("a", 1, untyped({ token: 7 })), /"token"; did you mean fence\?/],
+    [() => db.batch(untyped({ writes: [write], merge: true })), /merge is true/],
+    [() => db.batch(untyped({ writes: [{ ...write, merge: true }] })), /writes\[0\]: unknown option "merge"/],
+    [() => db.batch(untyped({ writes: [write], checks: [] })), /unknown option "checks"/],
+    [() => db.transact(untyped({ writes: [{ ...write, merge: true }] })), /"merge"/],
+    [() => db.transaction((tx) => tx.put("users", "a", 1, untyped({ merge: true }))), /"merge"/],
+    [() => db.transaction(() => 1, untyped({ consistency: "ALL" })), /a transaction always works at QUORUM/],
+  ];
+  for (const [call, message] of table) await assert.rejects(call, { name: "BadRequestError", message });
+  assert.deepEqual(cluster.asked, []);
 });
 
 test("in a write of a batch, fields without a value are ignored", async () => {

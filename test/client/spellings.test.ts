@@ -11,7 +11,10 @@ const STOCK = "buckets: { stock: { writes: agreed, ttl: 30d, consistency: { writ
 const TEA = { bucket: "stock", key: "tea" };
 
 test("a ttl in milliseconds is sent as a whole number", () => {
-  assert.deepEqual([60_000.5, 0.2, "30d"].map(ttlOf), ["60001ms", "1ms", "30d"]);
+  assert.deepEqual(
+    [60_000.5, 0.2, "30d"].map((ttl) => ttlOf(ttl)),
+    ["60001ms", "1ms", "30d"],
+  );
   assert.equal(durationText(86_400_000), "24h");
 });
 

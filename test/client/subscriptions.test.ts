@@ -1,6 +1,6 @@
 /** Subscriptions before a node that refuses them, and listeners that subscribe. See pubsub.long.ts for real nodes. */
 import assert from "node:assert/strict";
-import { once } from "node:events";
+import { getEventListeners, once } from "node:events";
 import type { ServerResponse } from "node:http";
 import { type TestContext, test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
@@ -101,4 +101,32 @@ test("a listener that is added by a listener gets only later messages", async (c
   publish("a");
   await eventually(() => calls > 0);
   assert.equal(calls, 1);
+});
+
+test("a subscription ends with its signal, and at the end of a block", async (context) => {
+  const { db, publish } = await startScene(context);
+  const heard: string[] = [];
+  const hear = (name: string) => () => void heard.push(name);
+  const [early, late] = [new AbortController(), new AbortController()];
+  await db.subscribe("news", hear("staying"));
+  await db.subscribe("news", hear("aborted"), { signal: late.signal });
+  const pending = db.subscribe("other", hear("pending"), { signal: early.signal });
+  early.abort(new Error("not wanted"));
+  await assert.rejects(pending, /not wanted/);
+  await assert.rejects(db.subscribe("news", hear("never"), { signal: early.signal }), /not wanted/);
+  {
+    await using _awaited = await db.subscribe("news", hear("awaited"));
+    using _plain = await db.subscribe("news", hear("plain"));
+    publish("news");
+    await eventually(() => heard.length === 4);
+  }
+
+  late.abort();
+  for (const channel of ["other", "news"]) publish(channel);
+  await eventually(() => heard.length > 4);
+  assert.deepEqual(heard, ["staying", "aborted", "awaited", "plain", "staying"]);
+  assert.deepEqual(
+    [early, late].flatMap(({ signal }) => getEventListeners(signal, "abort")),
+    [],
+  );
 });

@@ -245,8 +245,11 @@ describe("transactions on a node", () => {
     const write = { ...address, value: "MQ==" };
     const mistakes: [object, RegExp][] = [
       [{ writes: [write, { ...write, bucket: "plain" }] }, /writes\[1\]: .*the bucket "plain" is not agreed/],
-      [{ writes: [{ ...write, ifAbsend: true }] }, /writes\[0\]: unknown field "ifAbsend"; did you mean ifAbsent/],
-      [{ writes: [{ ...write, context: "" }] }, /unknown field "context"/],
+      [
+        { writes: [{ ...write, ifAbsend: true }] },
+        /writes\[0\]: unknown (field|option) "ifAbsend"; did you mean ifAbsent/,
+      ],
+      [{ writes: [{ ...write, context: "" }] }, /unknown (field|option) "context"/],
       [{ writes: [write], check: [] }, /did you mean checks/],
       [{ writes: [{ ...write, delete: true }] }, /writes\[0\].*a delete has no/],
       [{ writes: [{ ...write, key: "" }] }, /writes\[0\]/],

@@ -119,6 +119,47 @@ test("a long fraction keeps its digits, or else the update or the transaction is
   assert.equal(await stored("f"), `[${first},${second}]`);
 });
 
+test("a double that was printed with 17 digits is no long fraction", async () => {
+  const carts = node.db.bucket<{ price: number }[]>("posts");
+  await carts.put("c17", '[{"price":9.9900000000000002},{"price":19.989999999999998}]' as never, AS_JSON);
+  await carts.update("c17", (items) => items?.slice(1).map((item) => ({ ...item })));
+  assert.equal(await stored("c17"), '[{"price":19.99}]');
+});
+
+test("by default, each unsafe integer keeps its type, and an index has both spellings as one value", async () => {
+  const { db } = node;
+  const value = { ids: Array.from({ length: 600 }, (_, at) => ID + BigInt(at)), numbers: [2 ** 53, -1e18, 1e21] };
+  const posts = db.bucket("posts");
+  await posts.put("put", value);
+  await posts.update("put", (old) => old);
+  await posts.update("update", () => value);
+  await db.transaction((tx) => tx.put(posts, "tx", value));
+  await db.transact({ writes: [{ bucket: "posts", key: "transact", value }] });
+  await db.batch({
+    writes: [
+      { bucket: "posts", key: "batch", value },
+      { bucket: "profiles", key: "op", op: { set: value } },
+    ],
+  });
+  for (const read of await posts.getMany(["put", "update", "tx", "transact", "batch"]))
+    assert.deepEqual(read.value, value);
+  assert.deepEqual((await db.bucket("profiles").fields("op")).value, value);
+  assert.deepEqual((await db.bucket("profiles").editMap("edit", { set: value })).value, value);
+  await posts.put("fraction", "[0.12345678901234567891,1e18]", AS_JSON);
+  await posts.update("fraction", (old) => old);
+  assert.equal(await stored("fraction"), "[0.12345678901234567891,1e+18]");
+
+  await using former = new MurmurClient({ nodes: [node.url], timeoutMs: 30_000, useBigInt: false });
+  await former.bucket("notes").put("spelt", { likes: 1e18 }, { sort: "digits" });
+  await db.bucket("notes").put("spelt", { likes: 1e18 }, { sort: "exponent" });
+  assert.equal(await stored("spelt", "notes", "&sort=digits"), '{"likes":1000000000000000000}');
+  const { items } = await db
+    .bucket("notes")
+    .index("byLikes")
+    .find({ from: 1e18, to: 1e18 + 128 });
+  assert.deepEqual(items.map(({ sort }) => sort).sort(), ["digits", "exponent"]);
+});
+
 /** JavaScript writes the double 1e18 with these digits. */
 const ROUND = 10n ** 18n;
 

@@ -2,7 +2,7 @@
  * Creates, lists, changes and drops buckets. The nodes check the values of settings, by the rules of the cluster file.
  */
 
-import { checkBucket, checkFields, ttlOf } from "../checks/arguments.js";
+import { checkBucket, checkFields, hedgeOf, ttlOf } from "../checks/arguments.js";
 import { badRequest } from "../errors.js";
 import { missingIn } from "../problem-subjects.js";
 import type { ClientDeps } from "../shared.js";
@@ -13,6 +13,7 @@ import type {
   AdminOptions,
   AdminResult,
   AlterBucketOptions,
+  BucketHedge,
   ChangeableSettings,
   CreateBucketOptions,
   ListedBucket,
@@ -42,7 +43,8 @@ export function looksLikeSeconds(ttl: number): boolean {
 
 function changeableQuery({ name }: AdminCall, { consistency, hedge, ttl, feed }: ChangeableSettings): Query {
   const levels = typeof consistency === "object" ? consistency : { read: consistency, write: consistency };
-  const hedging = typeof hedge === "object" ? hedge : { after: hedge };
+  const policy = hedgeOf(hedge as BucketHedge["after"]) as string | BucketHedge | undefined;
+  const hedging = typeof policy === "object" ? policy : { after: policy };
   checkFields(`${name}: consistency`, levels, ["read", "write"], "option");
   checkFields(`${name}: hedge`, hedging, ["after", "budgetPercent"], "option");
   checkFlag(`${name}: feed`, feed);
@@ -51,7 +53,7 @@ function changeableQuery({ name }: AdminCall, { consistency, hedge, ttl, feed }:
       `${name}: ttl counts milliseconds, so with ${ttl} each value would expire after ${ttl / 1000} s; write '${ttl}s' if you mean seconds, or else '${ttl}ms'`,
     );
   }
-  return { ...levels, hedge: hedging.after, hedgeBudget: hedging.budgetPercent, ttl: ttlOf(ttl) };
+  return { ...levels, hedge: hedgeOf(hedging.after), hedgeBudget: hedging.budgetPercent, ttl: ttlOf(ttl) };
 }
 
 function replicationText(replication: CreateBucketOptions["replication"]): string | number | undefined {
@@ -73,7 +75,7 @@ export async function createBucket(deps: ClientDeps, name: string, options: Crea
     writes,
     clientStamps,
     replication: replicationText(replication),
-    coalesce: ttlOf(coalesce),
+    coalesce: ttlOf(coalesce, "coalesce"),
   };
   const query = { name, ...fixed, ...changeableQuery(call, options), feed: feed || undefined };
   const fieldTexts = Object.fromEntries(indexes.map(([index, fields]) => [index, fields.join(",")]));

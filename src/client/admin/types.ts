@@ -1,13 +1,15 @@
 /**
  * The public types of the calls that create, list, change and drop buckets and indexes.
  */
+
 import type { BucketType, CellType, WritesMode } from "../types/closed-sets.js";
 import type { Abort, Consistency } from "../types/options.js";
+import type { Duration } from "../types/temporal.js";
 
 /** Options of the calls that manage buckets and indexes. An option that such a call does not know is refused. */
 export interface AdminOptions {
   /** The time for the whole call. Default: a minute, since changes of the cluster are made one after the other. */
-  readonly timeoutMs?: number | undefined;
+  readonly timeoutMs?: number | Duration | undefined;
   /** Ends the call early. The change may be made all the same. */
   readonly signal?: Abort | undefined;
 }
@@ -17,9 +19,9 @@ export interface ChangeableSettings extends AdminOptions {
   /** The default level of reads and writes, or one for each. */
   readonly consistency?: Consistency | BucketLevels | undefined;
   /** When a slow read is sent to another replica, such as `p95` or `never`. */
-  readonly hedge?: string | BucketHedge | undefined;
+  readonly hedge?: string | Duration | BucketHedge | undefined;
   /** The time to live of later writes: milliseconds, a duration such as `30m`, or `none`. */
-  readonly ttl?: string | number | undefined;
+  readonly ttl?: string | number | Duration | undefined;
   /** Whether the bucket's change feed is enabled. */
   readonly feed?: boolean | undefined;
 }
@@ -35,7 +37,7 @@ export interface BucketLevels {
 /** The hedging of a bucket's reads. */
 export interface BucketHedge {
   /** When a slow read is sent to another replica, such as `p95` or `never`. */
-  readonly after?: string | undefined;
+  readonly after?: string | Duration | undefined;
   /** The maximum of hedged reads, as a percentage of all reads. */
   readonly budgetPercent?: number | undefined;
 }
@@ -51,7 +53,7 @@ export interface CreateBucketOptions extends ChangeableSettings {
   /** The number of replicas, or one for each datacenter. Another bucket must have this replication already. */
   readonly replication?: number | Readonly<Record<string, number>> | undefined;
   /** How long increments wait to be written together: milliseconds, or a duration such as `5ms`. */
-  readonly coalesce?: string | number | undefined;
+  readonly coalesce?: string | number | Duration | undefined;
   /** Whether clients may set the timestamps of their writes. */
   readonly clientStamps?: boolean | undefined;
   /** Indexes by name, each with its fields. The call waits until they are built. */

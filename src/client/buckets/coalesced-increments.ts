@@ -35,6 +35,7 @@ import type {
 } from "../types/options.js";
 import { type ChangeExpiry, expiryOfChange } from "../values/expiry.js";
 import { described } from "../values/json.js";
+import { asText } from "../values/temporal.js";
 import { checkedAmount } from "../values/values.js";
 import { batchOf } from "./batch.js";
 
@@ -303,7 +304,7 @@ export class IncrementCoalescer {
           const detail = `${this.calls} increments of this bucket wait for their result, which is the limit (sumCallsMax)`;
           throw new OverloadedError({ code: "overloaded", detail });
         }
-        const sum = this.sumIn(window, key, options.sort, checkedAmount(by));
+        const sum = this.sumIn(window, key, asText(options.sort), checkedAmount(by));
         sum.add(by);
         sum.callers.push({ resolve, reject });
         this.calls++;

@@ -11,6 +11,7 @@ import { askAny } from "../requests/cluster-call.js";
 import type { ClientDeps } from "../shared.js";
 import { closable } from "../time/closable.js";
 import type { Abort, EntriesOptions, Entry } from "../types/options.js";
+import { inMs } from "../values/temporal.js";
 import { contentsOf, expiryOf, plainOf } from "../values/values.js";
 import {
   type ArrivedPage,
@@ -77,7 +78,7 @@ class EntryPages<Value> {
     const limit = entries < Math.min(PAGE_ENTRIES_DEFAULT, shared.nodeLimits.listKeys) ? entries : undefined;
     try {
       const page = await askForEntries<Value>(shared, bucket, { ...options, limit }, distance, false);
-      this.limit = limitAfterPage(this.limit, page, options.timeoutMs ?? shared.timeoutMs);
+      this.limit = limitAfterPage(this.limit, page, inMs(options.timeoutMs ?? shared.timeoutMs, "timeoutMs"));
       return page;
     } catch (error) {
       if (!(error instanceof MurmurError)) throw error;

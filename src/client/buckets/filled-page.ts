@@ -9,6 +9,7 @@ import { MurmurError } from "../errors.js";
 import { countdown } from "../requests/cluster-call.js";
 import { isTransient } from "../requests/retry.js";
 import type { ClientDeps } from "../shared.js";
+import type { Duration } from "../types/temporal.js";
 
 /** The number of items that nodes put on a page by default. */
 export const PAGE_ITEMS_DEFAULT = 100;
@@ -28,7 +29,7 @@ export interface NodePage<Page> {
 
 interface PageBounds {
   readonly limit?: number | undefined;
-  readonly timeoutMs?: number | undefined;
+  readonly timeoutMs?: number | Duration | undefined;
 }
 
 /** Asks for pages until they have `limit` items together, the last one has come, or the call's time is nearly over. */

@@ -20,9 +20,11 @@ import type {
   MurmurClientOptions,
   PutOptions,
 } from "../types/options.js";
-import { described, kindOf, shown } from "../values/json.js";
+import type { Duration, Instant, ZonedDateTime } from "../types/temporal.js";
+import { described, shown } from "../values/json.js";
+import { inMs, sinceEpoch, timeRemedy } from "../values/temporal.js";
 import { warnOnce } from "./option-checks.js";
-import { foreignRemedy } from "./option-meanings.js";
+import { foreignRemedy } from "./option-remedies.js";
 
 const NAME = /^(?!\.+$)[A-Za-z0-9_.-]{1,64}$/;
 const KEY_BYTES_MAX = 1024;
@@ -53,7 +55,7 @@ export function checkText(text: string, what: string): void {
 
 /** How a Date or a number becomes a string that keeps its order. */
 function textRemedy(given: unknown, what: string): string {
-  if (kindOf(Object(given)) === "Date") return "; give it as it is stored, such as by toISOString()";
+  if (typeof given === "object") return timeRemedy(given);
   const isSorted = typeof given === "number" && ["sort key", "from", "to"].includes(what);
   return isSorted ? "; sort keys are compared as texts, so pad a number, as with String(n).padStart(10, '0')" : "";
 }
@@ -77,7 +79,8 @@ export function checkFields(
   }
 }
 
-export function checkedStamp(stamp: number): number {
+export function checkedStamp(given: number | Instant | ZonedDateTime): number {
+  const stamp = sinceEpoch(given, "us");
   if (looksLikeMilliseconds(stamp)) throw badRequest(`${STAMP_UNIT_REFUSAL}, as in Date.now() * 1000`);
   if (Number.isSafeInteger(stamp) && stamp > 0) return stamp;
   throw badRequest(
@@ -85,7 +88,8 @@ export function checkedStamp(stamp: number): number {
   );
 }
 
-export function checkedTimeout(timeoutMs: number, name = "timeoutMs"): number {
+export function checkedTimeout(given: number | Duration, name = "timeoutMs"): number {
+  const timeoutMs = inMs(given, name);
   if (!(Number.isFinite(timeoutMs) && timeoutMs > 0)) {
     throw badRequest(`${name} is a positive number of milliseconds, not ${shown(timeoutMs)}`);
   }
@@ -98,12 +102,15 @@ export function checkedTimer(name: string, delayMs: number): number {
 }
 
 /** The option `hedge` for a node. It says which policy a switch means, but in a batch only if it gets a text. */
-export function hedgeOf(hedge: string | undefined): string | undefined {
-  return typeof hedge === "boolean" ? String(hedge) : hedge;
+export function hedgeOf(given: string | Duration | undefined): string | undefined {
+  const hedge = inMs(given, "hedge");
+  if (typeof hedge === "number" && typeof given === "object") return `${hedge}ms`;
+  return typeof hedge === "boolean" ? String(hedge) : (hedge as string | undefined);
 }
 
 /** The option `ttl` for a node, which refuses it if it is no duration. */
-export function ttlOf(ttl: string | number | undefined): string | undefined {
+export function ttlOf(given: string | number | Duration | undefined, name = "ttl"): string | undefined {
+  const ttl = inMs(given, name);
   if (ttl === Number.POSITIVE_INFINITY) return "none";
   if (typeof ttl === "number") return Number.isFinite(ttl) ? `${wholeMs(ttl)}ms` : String(ttl);
   return ttl;

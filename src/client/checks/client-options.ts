@@ -11,7 +11,9 @@ import { badRequest } from "../errors.js";
 import { AT_LEAST_ONE, CLIENT_LIMITS, type ClientLimits } from "../limits.js";
 import type { ClientWorld } from "../time/world.js";
 import type { CloseOptions, MurmurClientOptions } from "../types/options.js";
+import type { Duration } from "../types/temporal.js";
 import { shown } from "../values/json.js";
+import { inMs } from "../values/temporal.js";
 import { checkedCa, urlsIn } from "./addresses.js";
 import { type Authorize, authorizeWith, checkedTimeout, checkedTimer } from "./arguments.js";
 import { OPTION_NAMES, warnOnce } from "./option-checks.js";
@@ -78,13 +80,18 @@ export function defaultTimeoutMs({ timeoutMs, limits, priority }: MurmurClientOp
   return checkedTimeout(timeoutMs ?? limits?.timeoutMs ?? usualMs);
 }
 
-export function checkedWindow(coalesceMs = 0): number {
+export function checkedWindow(given: number | Duration = 0): number {
+  const coalesceMs = inMs(given, "coalesceMs");
   if (coalesceMs >= 0 && coalesceMs <= COALESCE_MS_MAX) return coalesceMs;
   throw badRequest(`coalesceMs is a number of milliseconds from 0 to ${COALESCE_MS_MAX}, not ${shown(coalesceMs)}`);
 }
 
+const IN_MS = /Ms(Max|Min)?$/;
+
 export function checkedLimits(limits: MurmurClientOptions["limits"] = {}): ClientLimits {
-  const given = Object.entries(limits).filter((entry): entry is [string, number] => entry[1] !== undefined);
+  const given = Object.entries(limits).flatMap(([name, value]): [string, number][] =>
+    value === undefined ? [] : [[name, IN_MS.test(name) ? inMs(value, `limits.${name}`) : (value as number)]],
+  );
   for (const [name, value] of given) {
     if (!Object.hasOwn(CLIENT_LIMITS, name)) {
       const nearest = nearestName(name, Object.keys(CLIENT_LIMITS));
@@ -94,7 +101,7 @@ export function checkedLimits(limits: MurmurClientOptions["limits"] = {}): Clien
     if (!Number.isFinite(value) || value < least) {
       throw badRequest(`limits.${name} is a number from ${least}, not ${shown(value)}`);
     }
-    if (/Ms(Max|Min)?$/.test(name)) checkedTimer(`limits.${name}`, value);
+    if (IN_MS.test(name)) checkedTimer(`limits.${name}`, value);
   }
   return { ...CLIENT_LIMITS, ...Object.fromEntries(given) };
 }

@@ -1,18 +1,25 @@
 /**
  * Which options each call takes, and what becomes of the others.
  *
- * An option is refused if the call's result would be wrong without it, such as a condition of a write or an order of a
- * listing. Any other is ignored with one warning, because programs pass one object of options to all calls.
+ * A name that no call or result of ours has is refused. One of our own names is refused if the call's result could be
+ * wrong without it, such as a condition of a write or the order of a listing. Any other is ignored, because programs pass
+ * one object of options to all calls, and the result of a read to a write.
  */
 
 import { PASSED_OPTIONS } from "../../api/passed-options.js";
-import { foreignSetting } from "../../util/foreign-settings.js";
-import { nearestName } from "../../util/text.js";
 import { badRequest } from "../errors.js";
-import { INCREMENTS_OF_CELLS } from "../explanations/type-advice.js";
 import type { ChangesOptions, FollowOptions, WatchOptions } from "../feed/types.js";
 import type { PublishOptions, SubscribeOptions } from "../messaging/types.js";
 import type { SessionOptions } from "../sessions/types.js";
+import type {
+  TransactionCheck,
+  TransactionDelete,
+  TransactionDeleteOptions,
+  TransactionOptions,
+  TransactionPut,
+  TransactionPutOptions,
+  TransactOptions,
+} from "../transactions/types.js";
 import type { BatchChange, BatchDelete, BatchOptions, BatchPut, BatchRead } from "../types/batch-types.js";
 import type { DeleteAllOptions } from "../types/delete-all-types.js";
 import type { FindOptions } from "../types/index-types.js";
@@ -43,7 +50,9 @@ import type {
   TouchOptions,
   UpdateOptions,
 } from "../types/options.js";
-import { foreignRemedy, type Meaning, meaningOf } from "./option-meanings.js";
+import { shown } from "../values/json.js";
+import { FURTHER_NAMES, type Meaning, meaningOf } from "./option-meanings.js";
+import { allOf, remedyOf } from "./option-remedies.js";
 
 /** The names of all options of a type. The compiler reports a missing or an unknown name. */
 type Names<Options> = Readonly<Record<keyof Options, unknown>>;
@@ -93,7 +102,7 @@ const CHANGES: Names<ChangesOptions> = {
   follow: true,
 };
 const PUBLISH: Names<PublishOptions> = { timeoutMs: true, signal: true };
-const SUBSCRIBE: Names<SubscribeOptions> = { pattern: true, onGap: true, onError: true, timeoutMs: true };
+const SUBSCRIBE: Names<SubscribeOptions> = { pattern: true, onGap: true, onError: true, ...PUBLISH };
 const BUCKET: Names<BucketOptions> = { ...LEVELS, coalesceMs: true };
 const BUCKET_WITH_SCHEMA: Names<SchemaOptions> = { ...BUCKET, schema: true };
 const SESSION: Names<SessionOptions> = { ...LEVELS, remember: true, ttl: true, onReset: true };
@@ -132,6 +141,18 @@ const WRITE_ITEM: Names<BatchPut & BatchDelete & BatchChange> = {
   ifVersion: true,
   fence: true,
 };
+const TRANSACTION: Names<TransactionOptions> = { timeoutMs: true, signal: true, runsMax: true };
+const TRANSACT: Names<TransactOptions> = { timeoutMs: true, signal: true, idempotencyKey: true };
+const TX_DELETE: Names<TransactionDeleteOptions> = { sort: true, fence: true };
+const TX_PUT: Names<TransactionPutOptions> = { ...TX_DELETE, ...EXPIRY, contentType: true };
+const TX_CHECK: Names<TransactionCheck> = {
+  ...READ_ITEM,
+  version: true,
+  ifVersion: true,
+  ifAbsent: true,
+  ifExists: true,
+};
+const TX_WRITE: Names<TransactionPut & TransactionDelete> = { ...TX_CHECK, value: true, delete: true, ...TX_PUT };
 
 const TAKEN = {
   get: GET,
@@ -162,6 +183,13 @@ const TAKEN = {
   batch: BATCH,
   "a read of a batch": READ_ITEM,
   "a write of a batch": WRITE_ITEM,
+  transaction: TRANSACTION,
+  "tx.get": { sort: true },
+  "tx.put": TX_PUT,
+  "tx.delete": TX_DELETE,
+  transact: TRANSACT,
+  "a check of a transaction": TX_CHECK,
+  "a write of a transaction": TX_WRITE,
   publish: PUBLISH,
   subscribe: SUBSCRIBE,
   bucket: BUCKET_WITH_SCHEMA,
@@ -176,24 +204,24 @@ export const OPTION_NAMES = Object.fromEntries(
   Object.entries(TAKEN).map(([call, names]): [string, ReadonlySet<string>] => [call, new Set(Object.keys(names))]),
 ) as Readonly<Record<MethodName, ReadonlySet<string>>>;
 
-const OUR_NAMES: ReadonlySet<string> = new Set(Object.values(TAKEN).flatMap(Object.keys));
+const OUR_NAMES: ReadonlySet<string> = new Set([...Object.values(TAKEN).flatMap(Object.keys), ...FURTHER_NAMES]);
 
-/**
- * The meanings on which the result of a call depends. `unknown` stands for each name that is not one of ours: a call
- * that removes something might remove more than was meant. `any` stands for every name that the call does not take: in
- * a query it may be meant as a field, as in `find({ email })`.
- */
-export type Concerns = readonly (Meaning | "unknown" | "any")[];
+/** The meanings on which the result of a call depends. */
+export type Concerns = readonly Meaning[];
 
 const OF_READS: Concerns = ["level", "readLevel"];
-const OF_WRITES: Concerns = ["level", "writeLevel", "condition", "absence", "fence", "idempotency", "cell"];
-const OF_SELECTIONS: Concerns = ["prefix", "filter", "start", "cursor", "end"];
+const OF_CONDITIONS: Concerns = ["condition", "absence", "fence", "idempotency"];
+const OF_WRITES: Concerns = ["level", "writeLevel", ...OF_CONDITIONS, "cell", "merging", "setting"];
+const OF_BOUNDS: Concerns = ["prefix", "filter", "start", "cursor", "end"];
+/** These concern the calls that select many keys or cells. */
+const OF_SELECTIONS: Concerns = [...OF_BOUNDS, "next", "selection", "setting"];
 const OF_PAGES: Concerns = [...OF_READS, ...OF_SELECTIONS, "order", "limit"];
-const OF_PUTS: Concerns = [...OF_WRITES, "expiry", "stamp", "context", "contentType"];
+const OF_PUTS: Concerns = [...OF_WRITES, "expiry", "stamp", "context", "contentType", "schema", "action"];
 /** The condition decides what these calls replace. So a context is harmless, as in the result of a read that is passed on. */
 const OF_CONDITIONAL_PUTS: Concerns = OF_PUTS.filter((meaning) => meaning !== "context");
 const OF_EDITS: Concerns = [...OF_WRITES, "expiry", "stamp"];
-const OF_REMOVALS: Concerns = [...OF_WRITES, ...OF_SELECTIONS, "stamp", "context", "unknown"];
+const OF_REMOVALS: Concerns = [...OF_WRITES, ...OF_BOUNDS, "stamp", "context"];
+const OF_CELL_REMOVALS: Concerns = [...OF_REMOVALS, ...OF_SELECTIONS, "order", "limit"];
 /** An option of a client or of a bucket looks like a default for all their calls. A version or a fence is for one key only. */
 const OF_DEFAULTS: Concerns = [
   "level",
@@ -204,6 +232,9 @@ const OF_DEFAULTS: Concerns = [
   "prefix",
   "contentType",
   "siblings",
+  "merging",
+  "schema",
+  "setting",
 ];
 
 export const CONCERNS = {
@@ -221,23 +252,30 @@ export const CONCERNS = {
   editSet: OF_EDITS,
   editMap: OF_EDITS,
   touch: OF_EDITS,
-  keys: [...OF_PAGES, "ascending"],
-  entries: [...OF_PAGES, "ascending", "cell", "siblings"],
-  deleteAll: [...OF_REMOVALS, "readLevel", "limit"],
-  find: ["any"],
+  keys: [...OF_PAGES, "key"],
+  entries: [...OF_PAGES, "key", "cell", "siblings", "merging"],
+  deleteAll: [...OF_REMOVALS, ...OF_SELECTIONS, "key", "readLevel", "limit"],
+  find: [...OF_PAGES, "merging"],
   range: [...OF_PAGES, "cell"],
   countCells: [...OF_READS, ...OF_SELECTIONS, "cell"],
-  deleteCells: [...OF_REMOVALS, "order", "limit"],
-  deleteAllCells: [...OF_REMOVALS, "order", "limit"],
-  clearCells: [...OF_REMOVALS, "order", "limit"],
+  deleteCells: OF_CELL_REMOVALS,
+  deleteAllCells: OF_CELL_REMOVALS,
+  clearCells: OF_CELL_REMOVALS,
   changes: [...OF_PAGES, "cell"],
   watch: [...OF_READS, ...OF_SELECTIONS, "cell"],
   batch: [],
-  "a read of a batch": [...OF_READS, "cell", "siblings"],
+  "a read of a batch": [...OF_READS, "cell", "siblings", "merging"],
   "a write of a batch": OF_PUTS,
-  publish: ["condition", "absence", "fence", "idempotency"],
-  subscribe: ["prefix", "filter", "start", "cursor"],
-  bucket: [...OF_DEFAULTS, "setting"],
+  transaction: [...OF_CONDITIONAL_PUTS, "readLevel"],
+  "tx.get": OF_READS,
+  "tx.put": OF_PUTS,
+  "tx.delete": OF_REMOVALS,
+  transact: [...OF_PUTS, "readLevel"],
+  "a check of a transaction": [...OF_PUTS, "readLevel"],
+  "a write of a transaction": OF_PUTS,
+  publish: OF_CONDITIONS,
+  subscribe: ["prefix", "filter", "start", "cursor", "next"],
+  bucket: OF_DEFAULTS,
   session: OF_DEFAULTS,
   MurmurClient: [...OF_DEFAULTS, "datacenter"],
 } as const satisfies Record<MethodName, Concerns>;
@@ -254,10 +292,15 @@ export interface Circumstances {
 
 const USUAL: Circumstances = {};
 
+/** Feeds and transactions work at QUORUM, so an option that asks for no more than that is met. */
+export const AT_QUORUM: Circumstances = {
+  isMet: (name, value) => /^(consistency|r|w)$/.test(name) && /^(one|quorum)$/i.test(String(value)),
+};
+
 /** Options that are on only if they are `true`, so that `1` or `"true"` would be ignored. */
 const FLAGS: ReadonlySet<string> = new Set(["ifAbsent", "single", "pattern", "reverse", "written", "useBigInt"]);
 
-/** Throws a BadRequestError for an option that the call can neither follow nor ignore. Warns of those that it ignores. */
+/** Throws a BadRequestError for an option that the call can neither follow nor ignore. */
 export function checkOptions(call: MethodName, options: object, circumstances: Circumstances = USUAL): void {
   const { place = call } = circumstances;
   if (typeof options !== "object" || options === null) checkNonObject(call, place, options);
@@ -288,8 +331,10 @@ export function snapshotOfOptions<Options extends object>(call: MethodName, opti
 function checkNonObject(call: MethodName, place: string, given: unknown): void {
   const isWrongNumber = typeof given === "number" && /^(put$|lock$|delete|clear)/.test(call);
   const isWrongNull = given === null && call !== "create" && call !== "compareAndSet";
-  if (typeof given === "string" || isWrongNumber || isWrongNull)
-    throw badRequest(`${place} takes its options as an object, not ${JSON.stringify(given)}; ${allOf(call)}`);
+  if (typeof given === "string" || isWrongNumber || isWrongNull || /^tx\.|transact/.test(call))
+    throw badRequest(
+      `${place} takes its options as an object, not ${shown(given)}; ${allOf(call, OPTION_NAMES[call])}`,
+    );
 }
 
 export function checkBucketOptions(options: object): void {
@@ -300,128 +345,36 @@ export function checkBucketOptions(options: object): void {
 
 function checkOther(call: MethodName, name: string, value: unknown, circumstances: Circumstances): void {
   const { concerns = CONCERNS[call] as Concerns, place = call, isMet } = circumstances;
-  const isOurs = OUR_NAMES.has(name);
+  const refusal = (meaning?: Meaning) =>
+    badRequest(
+      `${place}: unknown option ${JSON.stringify(name)}; ${remedyOf(call, OPTION_NAMES[call], name, meaning)}`,
+    );
   // When cells are deleted, a misnamed bound without a value is no less dangerous: all cells would be deleted.
   const isOfCells = call === "deleteCells" || call === "deleteAllCells" || call === "clearCells";
+  if (!OUR_NAMES.has(name)) {
+    // The same holds for the field of a query, and for the version of an item.
+    if (value !== undefined || isOfCells || call === "find" || call.endsWith("of a transaction")) throw refusal();
+    return;
+  }
+
   // An undefined version is the condition that the key has no value, which only `create` has anyway.
   const isCondition = name === "version" && call !== "create";
   const asked = value ?? (isOfCells || isCondition ? true : undefined);
-  const meaning = asked === undefined ? undefined : meaningOf(name, asked, isOurs);
-  if (meaning !== undefined && isMet?.(name, value, meaning)) return;
-  const isNeeded = meaning !== undefined && concerns.includes(meaning);
-  if (typeof value === "function" && !isNeeded) return;
-  const isGiven = value !== undefined || isOfCells;
-  const isRisky = !isOurs && meaning === undefined && isGiven && concerns.includes("unknown");
-  const unknown = `unknown option ${JSON.stringify(name)}`;
-  if (concerns.includes("any") && (value !== undefined || !isOurs)) {
-    throw badRequest(`${place}: ${unknown}; ${remedyOf(call, name, meaning)}`);
-  }
-  if (isNeeded || isRisky) throw badRequest(`${place}: ${unknown}; ${remedyOf(call, name, meaning)}`);
-  warnOnce(`${call}: the ${unknown} does nothing`, () => `; ${remedyOf(call, name, undefined)}`);
+  const meaning = asked === undefined ? undefined : meaningOf(name, asked);
+  if (meaning !== undefined && concerns.includes(meaning) && !isMet?.(name, value, meaning)) throw refusal(meaning);
+  if (value !== undefined && mayBeField(call, name)) throw refusal();
 }
 
-/** Our options for each meaning. A call proposes the first one that it takes. */
-const OUR_OPTIONS: Readonly<Record<Meaning, readonly string[]>> = {
-  level: ["consistency"],
-  readLevel: ["consistency"],
-  writeLevel: ["consistency"],
-  absence: ["ifAbsent"],
-  condition: ["version"],
-  fence: ["fence"],
-  expiry: ["ttl"],
-  stamp: ["stamp"],
-  context: ["context"],
-  idempotency: ["idempotencyKey"],
-  contentType: ["contentType"],
-  cell: ["sort"],
-  order: ["reverse"],
-  ascending: [],
-  prefix: ["prefix", "pattern"],
-  filter: ["equal", "prefix", "pattern"],
-  start: ["from", "after"],
-  cursor: ["after", "from"],
-  end: ["to"],
-  limit: ["limit"],
-  siblings: [],
-  wait: ["waitMs"],
-  datacenter: ["datacenter"],
-  setting: [],
-};
+/** Our names that values have as their fields too. */
+const FIELD_NAMES: ReadonlySet<string> = new Set(
+  "value values key bucket token version priority cluster datacenter context contentType expiresAt stamp sort found deleted failed ok error changed".split(
+    " ",
+  ),
+);
 
-const CONDITIONS = "conditions are for put, delete, create and compareAndSet, in a bucket with `writes: agreed`";
-
-/** What to say where a call has no option of a meaning. */
-const WITHOUT_OPTION: Readonly<Partial<Record<Meaning, string>>> = {
-  absence: "only put and create can ask that a key has no value, in a bucket with `writes: agreed`",
-  condition: `this call takes no such condition: ${CONDITIONS}`,
-  fence: `this call takes no such condition: ${CONDITIONS}`,
-  expiry: "a ttl is for touch, and for the calls that write a value or change a counter, a set or a map",
-  order: "this call has one order, which cannot be changed",
-  ascending: "keys come in the order of their hashes; only the cells of a row are sorted",
-  setting: "the settings of a bucket are made in cluster.yaml, or with db.createBucket(NAME, settings)",
-};
-
-/** Notes on our options that differ from other libraries' in a way that the name does not tell. */
-const NOTES: Readonly<Record<string, string>> = {
-  ttl: " It takes a duration such as '60s', or milliseconds.",
-  stamp: " It takes microseconds since 1970.",
-  from: " Unlike gt, it includes its own bound.",
-  to: " Unlike lte, it excludes its own bound.",
-  after: " It takes the next of a page.",
-};
-
-function remedyOf(call: MethodName, name: string, meaning: Meaning | undefined): string {
-  const taken = OPTION_NAMES[call];
-  if (name === "pageSize" && taken.has("limit")) return "limit is the size of a page, so give only that";
-  if (name === "fetchSize" && taken.has("limit")) return "did you mean limit? It is the size of a page.";
-  if (name === "gt" && call === "range") return "did you mean after? It excludes its sort key, and from includes it.";
-  if (meaning === undefined) {
-    const foreign = settingRemedy(call, name);
-    if (foreign !== undefined) return foreign;
-    const nearest = nearestName(
-      name,
-      publicNamesOf(call).filter((each) => each.length > 1),
-    );
-    return nearest === undefined ? allOf(call) : `did you mean ${nearest}?`;
-  }
-  const option = OUR_OPTIONS[meaning].find((each) => taken.has(each));
-  if (option !== undefined) return `did you mean ${option}?${NOTES[option] ?? ""}`;
-  return remedyWithoutOption(call, name, meaning);
-}
-
-/** A call on keys has one level, unlike a bucket. In a query, any name may be meant as a field. */
-function settingRemedy(call: MethodName, name: string): string | undefined {
-  const ours = foreignSetting(name)?.ours;
-  if (call === "find") return undefined;
-  return foreignRemedy(ours === "read" || ours === "write" ? "consistency" : name, publicNamesOf(call));
-}
-
-/** What to do instead, where a call has no option of this meaning. */
-function remedyWithoutOption(call: MethodName, name: string, meaning: Meaning): string {
-  const ours = OUR_OPTIONS[meaning];
-  if ((call === "changes" || call === "watch") && ours[0] === "consistency") return "a feed always reads at QUORUM";
-  if (call === "addMany" && meaning === "cell") return INCREMENTS_OF_CELLS;
-  if (call === "getMany" && meaning === "cell") return "name each cell in the list, as { key, sort }";
-  if (call === "deleteAll" && meaning === "cell") return "it deletes whole rows, and deleteAllCells some cells of one";
-  if (call === "batch") return `give ${ours[0]} to each item that needs it`;
-  if (call.endsWith("of a batch") && ours[0] === "consistency") return "the whole batch has one consistency";
-  if (call === "a read of a batch" && meaning === "siblings") return "give it to the whole batch";
-  if ((call === "bucket" || call === "MurmurClient") && meaning !== "setting") {
-    return `give ${ours[0] ?? name} to each call that needs it`;
-  }
-  if ((call === "deleteAllCells" || call === "clearCells") && meaning === "limit")
-    return "it deletes all cells, and deleteCells some of them";
-  return (call === "find" ? undefined : WITHOUT_OPTION[meaning]) ?? allOf(call);
-}
-
-/** The options that only the CLI gives are not in the reference, so no message proposes them. */
-function publicNamesOf(call: MethodName): string[] {
-  return [...OPTION_NAMES[call]].filter((name) => name !== "headersFor" && name !== "onYielded");
-}
-
-function allOf(call: MethodName): string {
-  const fields = call === "find" ? "; the values of the index's fields go into equal, as in { equal: ['ada'] }" : "";
-  return `it takes ${publicNamesOf(call).join(", ")}${fields}`;
+/** A caller may mean to select by a field, as in `find({ token })`, or to check a value. */
+function mayBeField(call: MethodName, name: string): boolean {
+  return call === "find" ? FIELD_NAMES.has(name) : call === "a check of a transaction" && name === "value";
 }
 
 const warned = new Set<string>();

@@ -15,6 +15,7 @@ import { type CallBounds, closedDuringCall } from "../requests/operation.js";
 import { OverloadErrors } from "../requests/overload-errors.js";
 import { retryingMsMax } from "../time/waiting.js";
 import type { Abort } from "../types/options.js";
+import { inMs } from "../values/temporal.js";
 import type { QueuedCall } from "./call-queue.js";
 import { FunctionScope } from "./function-scope.js";
 import { type RequestKind, WindowSize } from "./window-size.js";
@@ -69,7 +70,7 @@ export class WindowedCall {
     private readonly queuedCall?: QueuedCall,
   ) {
     this.signal = signal ?? undefined;
-    this.timeoutMs = timeoutMs;
+    this.timeoutMs = inMs(timeoutMs, "timeoutMs");
   }
 
   /** Returns a promise if the call has to wait before a request about so many keys. */

@@ -24,6 +24,7 @@ import { atMost, outageMs, pause } from "../time/waiting.js";
 import type { ClientWorld } from "../time/world.js";
 import type { Abort, GetResult, Leader, Lock, LockOptions } from "../types/options.js";
 import { described } from "../values/json.js";
+import { inMs } from "../values/temporal.js";
 
 /** What is stored under the key of a lock. */
 export interface Lease {
@@ -73,7 +74,8 @@ export class Locks {
     checkOptions("lock", options);
     const { world } = this;
     const lease = { holder: newHolder(world), ttlMs: ttlOf(options) };
-    const { signal, waitMs = Number.POSITIVE_INFINITY } = options;
+    const { signal, waitMs: wait = Number.POSITIVE_INFINITY } = options;
+    const waitMs = inMs(wait, "waitMs");
     if (typeof waitMs !== "number" || !(waitMs >= 0)) {
       throw badRequest(`waitMs is a number of milliseconds, not ${JSON.stringify(waitMs)}`);
     }
@@ -114,9 +116,19 @@ export class Locks {
       throw badRequest(`lead takes a name, options and a function, not ${described(task)}`);
     const held = await this.lock(keys, name, options);
     const stop = renewAlways(held, this.world, ttlOf(options));
+    // The lock is renewed until the task has ended, even if its caller has aborted it.
+    const { signal } = options;
+    const aborted = new AbortController();
+    const onAbort = () => aborted.abort(signal?.reason);
+    listenForAbort(signal, onAbort);
+    if (signal?.aborted) onAbort();
     try {
-      return await task({ token: held.token, signal: held.signal });
+      return await task({
+        token: held.token,
+        signal: signal ? AbortSignal.any([held.signal, aborted.signal]) : held.signal,
+      });
     } finally {
+      signal?.removeEventListener("abort", onAbort);
       stop();
       // If nobody is told, others can still take the lock after its ttl. The result of the task matters more.
       const released = held.release().catch(ignore);
@@ -286,6 +298,10 @@ class HeldLock implements Lock {
     }
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.release();
+  }
+
   private async renewOnce(): Promise<void> {
     if (this.isReleased) throw this.lostError("was released");
     if (!this.signal.aborted && (await this.hold()) === undefined) this.lose("was taken by another client, or deleted");
@@ -365,8 +381,8 @@ function lockedError(key: string, waitMs: number, other: Lease | undefined): Mur
 }
 
 function ttlOf({ ttl }: Partial<LockOptions> = {}): number {
-  const ttlMs = typeof ttl === "string" ? parseDurationMs(ttl) : ttl;
-  if (ttlMs !== undefined && ttlMs >= TTL_MS_MIN && ttlMs <= TIMER_MS_MAX) return ttlMs;
+  const ttlMs = typeof ttl === "string" ? parseDurationMs(ttl) : inMs(ttl, "ttl");
+  if (typeof ttlMs === "number" && ttlMs >= TTL_MS_MIN && ttlMs <= TIMER_MS_MAX) return ttlMs;
   throw badRequest(`ttl is a duration from 100ms to 596h, such as 10s, not ${JSON.stringify(ttl)}`);
 }
 

@@ -6,7 +6,9 @@ import { createHash } from "node:crypto";
 import { TIMER_MS_MAX } from "../../util/text.js";
 import { badRequest } from "../errors.js";
 import { type ClientWorld, REAL_WORLD } from "../time/world.js";
+import type { Duration } from "../types/temporal.js";
 import { shown } from "../values/json.js";
+import { inMs } from "../values/temporal.js";
 
 /** The channel of a document. It begins with the bucket, so that a token for that bucket may use it. The hash lets a name have any length. */
 export function channelOf(bucket: string, topic: string, name: string): string {
@@ -37,7 +39,8 @@ export interface PollTimes {
 }
 
 /** The option `pollMs` asks for a fixed interval. */
-export function pollTimesOf(pollMs: number | undefined, defaults: PollTimes): PollTimes {
+export function pollTimesOf(given: number | Duration | undefined, defaults: PollTimes): PollTimes {
+  const pollMs = inMs(given, "pollMs");
   if (pollMs === undefined || pollMs === null) return defaults;
   if (pollMs >= 1 && pollMs <= TIMER_MS_MAX) return { firstMs: pollMs, idleMs: pollMs };
   throw badRequest(`pollMs is a number of milliseconds from 1 to ${TIMER_MS_MAX}, not ${shown(pollMs)}`);

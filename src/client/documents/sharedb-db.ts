@@ -258,7 +258,7 @@ export class MurmurShareDB extends ShareDB.DB {
   }
 }
 
-/** ShareDB's documents pass through `JSON.stringify`, so their large numbers stay numbers under `useBigInt` too. */
+/** ShareDB's documents pass through `JSON.stringify`, so their large numbers stay numbers, whatever the client has as `useBigInt`. */
 function withoutBigInts(bucket: Bucket): Bucket {
   if (!(bucket instanceof ClientBucket) || !bucket.shared.useBigInt) return bucket;
   return new ClientBucket({ ...bucket.shared, useBigInt: false }, bucket.name, 0) as Bucket;

@@ -11,6 +11,7 @@ import ShareDB from "sharedb";
 import { tryParseJson } from "../../util/exact-json.js";
 import type { Subscription } from "../client.js";
 import { badRequest, type MurmurError } from "../errors.js";
+import type { Duration } from "../types/temporal.js";
 import { channelOf, oneAtATime, Poller, type PollTimes, pollTimesOf } from "./channels.js";
 import { CALL, isOutage, retryInOutage } from "./retry.js";
 import { MurmurShareDB, type Op, passToCallback } from "./sharedb-db.js";
@@ -18,7 +19,7 @@ import { MurmurShareDB, type Op, passToCallback } from "./sharedb-db.js";
 export interface MurmurPubSubOptions {
   readonly db: MurmurShareDB;
   /** How often a document with subscribers is read, in case a message was lost. Default: after 5 s, and every 30 s while it is idle. */
-  readonly pollMs?: number | undefined;
+  readonly pollMs?: number | Duration | undefined;
 }
 
 /** A callback that gets an error or null. Only `never` fits both ours and those of @types/sharedb, whose codes are numbers. */

@@ -7,11 +7,13 @@
  *     doc.getText('text').insert(0, 'hello')
  *     await binding.stored()
  */
+
 import { randomUUID } from "node:crypto";
 import * as Y from "yjs";
 import { checkKey } from "../checks/arguments.js";
 import type { Bucket, MurmurClient } from "../client.js";
 import { badRequest, type MurmurError } from "../errors.js";
+import type { Duration } from "../types/temporal.js";
 import { bucketCheck, checkClient } from "./buckets.js";
 import { channelOf, oneAtATime, type PollTimes, pollTimesOf } from "./channels.js";
 import { warnIfUntested } from "./peers.js";
@@ -28,7 +30,7 @@ export interface YjsStoreOptions {
   /** The names of a bucket of siblings, and of an agreed bucket of rows. Default: `recent` and `folded`. */
   readonly buckets?: { readonly recent?: string | undefined; readonly folded?: string | undefined } | undefined;
   /** How often an open document is read, in case a message was lost. Default: after a second, and every 15 s while it is idle. */
-  readonly pollMs?: number | undefined;
+  readonly pollMs?: number | Duration | undefined;
   /**
    * With false, the documents that this store writes keep their deleted content for good, as snapshots of Yjs need it. Without this
    * option a document does so once it was opened with a `Y.Doc` that has `gc: false` or a `gcFilter`.

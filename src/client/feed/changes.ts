@@ -8,7 +8,7 @@ import type { EveryField } from "../../util/every-field.js";
 import { PAGE_CHANGES_MAX, PageGrowth } from "../../util/page-growth.js";
 import { checkLimit } from "../buckets/listing.js";
 import { checkKey, checkText } from "../checks/arguments.js";
-import { type Circumstances, checkOptions } from "../checks/option-checks.js";
+import { AT_QUORUM, checkOptions } from "../checks/option-checks.js";
 import { MurmurError } from "../errors.js";
 import { BucketErrors } from "../explanations/call-errors.js";
 import type { ClientDeps } from "../shared.js";
@@ -96,12 +96,6 @@ function checkMayStartOver(error: unknown, { reset, signal, onError }: ChangesOp
 export function isExpiry(error: unknown): boolean {
   return error instanceof MurmurError && error.code === "cursor-expired";
 }
-
-/** A feed reads at QUORUM, so an option that asks for no more than that is met. */
-export const AT_QUORUM: Circumstances = {
-  isMet: (_name, value, meaning) =>
-    (meaning === "level" || meaning === "readLevel") && /^(one|quorum)$/i.test(String(value)),
-};
 
 function checkChangesOptions(options: ChangesOptions): void {
   checkOptions("changes", options, AT_QUORUM);

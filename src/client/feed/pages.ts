@@ -12,6 +12,7 @@ import { askAny } from "../requests/cluster-call.js";
 import { isTransient } from "../requests/retry.js";
 import type { ClientDeps } from "../shared.js";
 import { outageMs, pause } from "../time/waiting.js";
+import { inMs } from "../values/temporal.js";
 import type { ChangesOptions } from "./types.js";
 
 /** How long a node holds back an empty page. A node that hangs delays the reader by this time, so it is short. */
@@ -21,10 +22,11 @@ export async function askForPage(
   shared: ClientDeps,
   bucket: string,
   after: string,
-  { prefix, key, limit = PAGE_CHANGES_MAX, merge, follow, signal, timeoutMs = shared.timeoutMs }: ChangesOptions,
+  { prefix, key, limit = PAGE_CHANGES_MAX, merge, follow, signal, timeoutMs: given = shared.timeoutMs }: ChangesOptions,
   headers: readonly string[] = [],
 ): Promise<ChangePageResponse> {
   const { world, nodeLimits } = shared;
+  const timeoutMs = inMs(given, "timeoutMs");
   const waitMs = follow === false ? 0 : WAIT_MS;
   const waitsUntilMs = world.nowMs() + waitMs;
   const parameters = { after, prefix: prefix || undefined, key, limit, merge };
@@ -70,7 +72,8 @@ export async function throughOutages<Result>(
     } catch (error) {
       if (!isOutage(error, signal)) throw error;
       const isPatient = follow !== false && (knownNodes.isLearned || error.status !== undefined);
-      if (!isPatient && tries >= IMPATIENT_TRIES && world.nowMs() >= startedMs + timeoutMs) throw error;
+      if (!isPatient && tries >= IMPATIENT_TRIES && world.nowMs() >= startedMs + inMs(timeoutMs, "timeoutMs"))
+        throw error;
       if (onError !== undefined) onError(error);
       else warnOfOutage(bucket, world.nowMs() - startedMs, error);
     }

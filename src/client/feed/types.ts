@@ -1,15 +1,17 @@
 /**
  * The public types of feeds: the options of `changes` and `watch`, and what they yield.
  */
+
 import type { MurmurError } from "../errors.js";
 import type { Abort, GetResult, Plain } from "../types/options.js";
+import type { Duration, Instant } from "../types/temporal.js";
 
 /** The options that `changes` and `watch` share. */
 export interface FollowOptions {
   /** An AbortSignal that ends the loop, which then throws the reason of the signal. */
   readonly signal?: Abort | undefined;
   /** Milliseconds for each request, beside the time that it waits for changes. Default: the `timeoutMs` of the client. */
-  readonly timeoutMs?: number | undefined;
+  readonly timeoutMs?: number | Duration | undefined;
   /** With `never`, changes have the siblings, even if the bucket has a merge function. */
   readonly merge?: "never" | undefined;
   /**
@@ -43,7 +45,7 @@ export interface ChangesOptions extends FollowOptions {
 /** Options of `watch`. */
 export interface WatchOptions extends FollowOptions {
   /** The sort key of a cell, in a bucket of type `row`. Default: all cells of the key. */
-  readonly sort?: string | undefined;
+  readonly sort?: string | Instant | undefined;
 }
 
 /** The key of a change. */

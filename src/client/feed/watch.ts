@@ -8,15 +8,16 @@
 import type { ChangeResponse } from "../../api/responses.js";
 import type { EveryField } from "../../util/every-field.js";
 import { checkKey } from "../checks/arguments.js";
-import { checkOptions } from "../checks/option-checks.js";
+import { AT_QUORUM, checkOptions } from "../checks/option-checks.js";
 import { badRequest } from "../errors.js";
 import { BucketErrors } from "../explanations/call-errors.js";
 import type { ClientDeps } from "../shared.js";
 import { callersContext, type InContext } from "../time/callers-context.js";
 import { closable } from "../time/closable.js";
 import { described } from "../values/json.js";
+import { asText } from "../values/temporal.js";
 import { Backlog, type Work } from "./backlog.js";
-import { AT_QUORUM, changeOf, fingerprintOf, YieldedStates } from "./changes.js";
+import { changeOf, fingerprintOf, YieldedStates } from "./changes.js";
 import { SharedReader } from "./shared-reader.js";
 import type { WatchedChange, WatchOptions } from "./types.js";
 import { type State, WatchReads } from "./watch-reads.js";
@@ -31,7 +32,8 @@ export function watchKey<Value>(
   const inContext = callersContext();
   return closable(new BucketErrors(shared, bucket), "watch", options, (signal) => {
     checkOptions("watch", options, AT_QUORUM);
-    const { sort, timeoutMs, merge, onError } = options;
+    const { timeoutMs, merge, onError } = options;
+    const sort = asText(options.sort);
     checkKey(key);
     if (sort !== undefined) checkKey(sort, "sort key");
     if (merge !== undefined && merge !== "never")
@@ -128,7 +130,8 @@ class KeyWatch implements Watch {
   ): AsyncGenerator<State, void, undefined> {
     const { reads, options } = this;
     yield* clears;
-    const pages = isAll && this.isOfRow ? reads.listing() : reads.states(isAll ? [options.sort] : sorts, "never");
+    const pages =
+      isAll && this.isOfRow ? reads.listing() : reads.states(isAll ? [asText(options.sort)] : sorts, "never");
     for await (const states of pages) {
       for (const state of states) {
         this.backlog.onRead(state, nodesNowMs());

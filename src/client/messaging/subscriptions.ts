@@ -3,7 +3,7 @@
  */
 
 import { TIMER_MS_MAX } from "../../util/text.js";
-import { checkedTimeout, checkKey } from "../checks/arguments.js";
+import { checkedTimeout, checkKey, listenForAbort } from "../checks/arguments.js";
 import { checkOptions } from "../checks/option-checks.js";
 import type { Endpoint } from "../connection/endpoint.js";
 import {
@@ -28,7 +28,9 @@ interface Listening {
   readonly options: SubscribeOptions;
   readonly inContext: InContext;
   /** Ends the call of `subscribe`; undefined when it has ended. */
-  settle: ((error?: MurmurError) => void) | undefined;
+  settle: ((error?: unknown) => void) | undefined;
+  /** Stops listening for the abort of the signal. */
+  readonly leaveSignal: () => void;
 }
 
 /** Changes of the stream that are under way at once. They leave connections for batches. */
@@ -79,18 +81,23 @@ export class Subscriptions {
       if (typeof listener !== "function")
         throw badRequest(`subscribe takes a channel, and then a function, not ${described(listener)}`);
       const timeoutMs = checkedTimeout(options.timeoutMs ?? this.deps.timeoutMs);
+      const { signal } = options;
+      if (signal?.aborted) throw signal.reason;
       this.deps.drain.check(this.deps);
       this.deps.admit();
       const query = queryOf(name, options.pattern === true);
+      const onAbort = () => (listening.settle === undefined ? unsubscribe() : settle(signal?.reason ?? closedError()));
+      const leaveSignal = () => signal?.removeEventListener("abort", onAbort);
       const unsubscribe = () => this.remove(query, listening);
-      const settle = (error?: MurmurError) => {
+      const settle = (error?: unknown) => {
         listening.settle = undefined;
         cancelDeadline();
-        if (error === undefined) return resolve({ unsubscribe });
+        if (error === undefined) return resolve(subscriptionOf(unsubscribe));
         unsubscribe();
         reject(error);
       };
-      const listening: Listening = { listener, options, inContext: callersContext(), settle };
+      const listening: Listening = { listener, options, inContext: callersContext(), settle, leaveSignal };
+      listenForAbort(signal, onAbort);
       const cancelDeadline = this.deps.world.after(timeoutMs, () => {
         const detail = `no subscription within ${timeoutMs} ms`;
         settle(this.lastError ?? new TimeoutError({ code: "timeout", detail }));
@@ -103,7 +110,10 @@ export class Subscriptions {
   }
 
   close(): void {
-    for (const { settle } of this.all()) settle?.(closedError());
+    for (const { settle, leaveSignal } of this.all()) {
+      settle?.(closedError());
+      leaveSignal();
+    }
     this.wanted.clear();
     this.advance();
   }
@@ -113,6 +123,7 @@ export class Subscriptions {
   }
 
   private remove(query: string, listening: Listening): void {
+    listening.leaveSignal();
     const all = this.wanted.get(query);
     if (all?.delete(listening) !== true || all.size > 0) return;
     this.wanted.delete(query);
@@ -295,6 +306,10 @@ export class Subscriptions {
     for (const { settle, options, inContext } of this.all())
       if (settle === undefined) callSafely(inContext, () => options.onGap?.());
   }
+}
+
+function subscriptionOf(unsubscribe: () => void): Subscription {
+  return { unsubscribe, [Symbol.dispose]: unsubscribe, [Symbol.asyncDispose]: async () => unsubscribe() };
 }
 
 /** An error of the caller's function is an uncaught exception, as in any listener, but the other listeners go on. */

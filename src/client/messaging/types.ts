@@ -1,8 +1,10 @@
 /**
  * The options and results of publish and subscribe.
  */
+
 import type { MurmurError } from "../errors.js";
-import type { CallOptions } from "../types/options.js";
+import type { Abort, CallOptions } from "../types/options.js";
+import type { Duration } from "../types/temporal.js";
 
 /** Options of `publish`. */
 export type PublishOptions = Pick<CallOptions, "timeoutMs" | "signal">;
@@ -27,11 +29,15 @@ export interface SubscribeOptions {
   /** Called at each failed attempt to move to another node. The client goes on trying. */
   readonly onError?: ((error: MurmurError) => void) | undefined;
   /** How many milliseconds to wait until the subscription is effective. Default: the `timeoutMs` of the client. */
-  readonly timeoutMs?: number | undefined;
+  readonly timeoutMs?: number | Duration | undefined;
+  /** An AbortSignal that ends the subscription. While that is not effective yet, the call rejects with its reason. */
+  readonly signal?: Abort | undefined;
 }
 
-/** A subscription to a channel or a pattern. It keeps the process alive until it ends. */
+/** A subscription to a channel or a pattern. It keeps the process alive until it ends, which `await using` or `using` does at the end of the block. */
 export interface Subscription {
   /** Ends the subscription: its listener is not called any more. */
   unsubscribe(): void;
+  [Symbol.dispose](): void;
+  [Symbol.asyncDispose](): Promise<void>;
 }

@@ -167,7 +167,7 @@ function isLate(replica: Endpoint): boolean {
 
 interface Plan extends Pick<PlainAttempt, "endpoint" | "startedMs" | "sentTimeoutMs" | "inSession"> {
   readonly level: Consistency | undefined;
-  readonly timeoutMs: number | undefined;
+  readonly timeoutMs: GetOptions["timeoutMs"];
 }
 
 /** One get, which is also its own request. */

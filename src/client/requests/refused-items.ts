@@ -8,6 +8,7 @@
 import type { BatchResponse } from "../../api/responses.js";
 import { MurmurError } from "../errors.js";
 import { abortable } from "../time/waiting.js";
+import { inMs } from "../values/temporal.js";
 import type { AttemptFailure } from "./attempt-failure.js";
 import { askAny, type JsonCall, type JsonResponse } from "./cluster-call.js";
 import type { RequestDeps } from "./deps.js";
@@ -52,7 +53,7 @@ export async function backOffItems(
 ): Promise<boolean> {
   const { limits, refusedCalls, underWay, world } = shared;
   const delayMs = backoffMs(retries, limits, world.random);
-  if (refusedCalls === undefined || leftMs - delayMs <= lastPartMs(timeoutMs)) return false;
+  if (refusedCalls === undefined || leftMs - delayMs <= lastPartMs(inMs(timeoutMs, "timeoutMs"))) return false;
 
   await abortable(signal, (end) => {
     const cancel = () => {

@@ -21,6 +21,7 @@ import type { Bucket } from "../types/bucket-types.js";
 import type { Consistency, SchemaOptions } from "../types/options.js";
 import { described, shown } from "../values/json.js";
 import { SchemaBucket } from "../values/schema.js";
+import { inMs } from "../values/temporal.js";
 import { CookieOfWrites } from "./cookies.js";
 import { isQuorum, warnIfLowered, writeLevelOf } from "./levels.js";
 import { SessionRequest } from "./request.js";
@@ -173,7 +174,7 @@ function checkedTokens(given: SessionTokens): string[] {
 }
 
 function ttlMsOf({ ttl = SESSION_TTL_MS }: SessionOptions): number {
-  const ttlMs = typeof ttl === "string" ? parseDurationMs(ttl) : ttl;
+  const ttlMs = typeof ttl === "string" ? parseDurationMs(ttl) : inMs(ttl, "session: ttl");
   if (typeof ttlMs === "number" && ttlMs >= 1 && ttlMs <= TTL_MS_MAX) return ttlMs;
   throw badRequest(`session: ttl takes a duration such as '10m', or milliseconds, up to a year, not ${shown(ttl)}`);
 }

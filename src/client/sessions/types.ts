@@ -5,6 +5,7 @@
 import type { Bucket } from "../types/bucket-types.js";
 import type { SpeltLevels } from "../types/level-spelling.js";
 import type { LevelOptions, SchemaOptions } from "../types/options.js";
+import type { Duration } from "../types/temporal.js";
 
 /** The calls of a bucket that a session covers: those about one key or cell. */
 export const SESSION_CALLS = [
@@ -64,7 +65,7 @@ export interface SessionOptions extends LevelOptions {
    */
   readonly remember?: "all" | "writes" | undefined;
   /** How long the session remembers a key after its last call on it: `10m`, or milliseconds. Default: `1h`. */
-  readonly ttl?: string | number | undefined;
+  readonly ttl?: string | number | Duration | undefined;
   /** Called when no replica has what the session had seen of a key any more. See `reset` of the results. */
   readonly onReset?: ((address: { bucket: string; key: string; sort: string | undefined }) => void) | undefined;
 }

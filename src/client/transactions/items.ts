@@ -1,19 +1,27 @@
 /**
- * Checks the items of a transaction, and encodes them as `POST /v1/transaction` takes them. Every unknown field is
- * refused, because a misspelled condition would let the transaction commit when it should not.
+ * Checks the items of a transaction, and encodes them as `POST /v1/transaction` takes them.
  */
 
 import type { ValueResponse } from "../../api/responses.js";
 import { asBuffer } from "../../util/bytes.js";
 import type { EveryField } from "../../util/every-field.js";
 import { checkBucket, checkFields, checkKey, hasNoVersion, versionOf } from "../checks/arguments.js";
+import { AT_QUORUM, type Circumstances, checkOptions } from "../checks/option-checks.js";
 import { badRequest, MurmurError } from "../errors.js";
 import { withSubject } from "../explanations/call-errors.js";
 import type { KeyOrCell } from "../types/options.js";
 import { type Expiry, expiryIn, type Renewal } from "../values/expiry.js";
-import { described, type jsonOf } from "../values/json.js";
-import { encodeInPlace } from "../values/values.js";
-import type { TransactItems, TransactionCheck, TransactionDelete, TransactionKey, TransactionPut } from "./types.js";
+import { described } from "../values/json.js";
+import { asText } from "../values/temporal.js";
+import { encodeInPlace, type ToJson } from "../values/values.js";
+import type {
+  TransactItems,
+  TransactionCell,
+  TransactionCheck,
+  TransactionDelete,
+  TransactionKey,
+  TransactionPut,
+} from "./types.js";
 
 export type SentCheck = Omit<TransactionCheck, "version">;
 
@@ -28,24 +36,23 @@ export interface SentItems {
   readonly checks: readonly SentCheck[];
 }
 
-const CHECK_FIELDS = ["bucket", "key", "sort", "version", "ifVersion", "ifAbsent", "ifExists"];
-const WRITE_FIELDS = [...CHECK_FIELDS, "value", "delete", "contentType", "ttl", "expiresAt", "fence"];
-
 export function nameOf({ bucket, key, sort }: TransactionKey): string {
   return JSON.stringify([bucket, key, sort]);
 }
 
-export function encodeItems(items: TransactItems): SentItems {
+export function encodeItems(items: TransactItems, toJson: ToJson): SentItems {
   checkFields("the transaction", items, ["writes", "checks"]);
   const { writes = [], checks = [] } = items;
   if (!Array.isArray(writes) || !Array.isArray(checks)) throw badRequest("writes and checks are lists");
   return {
-    writes: writes.map((write, index) => encodeWrite(write, `writes[${index}]`)),
+    writes: writes.map((write, index) => encodeWrite(write, `writes[${index}]`, toJson)),
     checks: checks.map((check, index) => encodeCheck(check, `checks[${index}]`)),
   };
 }
 
-export function checkedKey({ bucket, key, sort }: TransactionKey, place: string): TransactionKey {
+export function checkedKey(given: Omit<TransactionKey, "sort"> & TransactionCell, place: string): TransactionKey {
+  const { bucket, key } = given;
+  const sort = asText(given.sort);
   try {
     checkBucket(bucket);
     checkKey(key);
@@ -65,8 +72,11 @@ export function checkedKeys(bucket: string, keys: readonly KeyOrCell[], call: st
   });
 }
 
-function encodeCheck(check: TransactionCheck, place: string, names: readonly string[] = CHECK_FIELDS): SentCheck {
-  checkFields(place, check, names);
+function encodeCheck(check: TransactionCheck, place: string, kind: "check" | "write" = "check"): SentCheck {
+  // A version decides what is replaced, so the context of the same read is harmless.
+  const isMet: Circumstances["isMet"] = (name, value, meaning) =>
+    meaning === "context" ? "version" in check : AT_QUORUM.isMet?.(name, value, meaning) === true;
+  checkOptions(`a ${kind} of a transaction`, check, { place, isMet });
   const key = checkedKey(check, place);
   const condition = {
     ifAbsent: hasNoVersion(check) || check.ifAbsent,
@@ -76,11 +86,7 @@ function encodeCheck(check: TransactionCheck, place: string, names: readonly str
   return { ...key, ...condition };
 }
 
-export function encodeWrite(
-  write: TransactionPut | TransactionDelete,
-  place: string,
-  toJson?: typeof jsonOf,
-): SentWrite {
+export function encodeWrite(write: TransactionPut | TransactionDelete, place: string, toJson: ToJson): SentWrite {
   try {
     return encodedWrite(write, place, toJson);
   } catch (error) {
@@ -88,8 +94,8 @@ export function encodeWrite(
   }
 }
 
-function encodedWrite(write: TransactionPut | TransactionDelete, place: string, toJson?: typeof jsonOf): SentWrite {
-  const item = encodeCheck(write, place, WRITE_FIELDS);
+function encodedWrite(write: TransactionPut | TransactionDelete, place: string, toJson: ToJson): SentWrite {
+  const item = encodeCheck(write, place, "write");
   const {
     value,
     delete: isDelete,

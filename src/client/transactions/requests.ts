@@ -6,7 +6,8 @@ import type { ItemResponse, TransactionRefusalResponse, TransactionResponse } fr
 import { UNDER_WAY_MAX } from "../../api/wire/request-frames.js";
 import { utf8 } from "../../util/bytes.js";
 import { SMALL_BATCH_ITEMS_MAX } from "../buckets/batch.js";
-import { checkFields, idempotencyKeyOf } from "../checks/arguments.js";
+import { idempotencyKeyOf } from "../checks/arguments.js";
+import { AT_QUORUM, checkOptions } from "../checks/option-checks.js";
 import { clockMsOf } from "../cluster/cluster-clock.js";
 import { WindowedCall } from "../conditional/call-window.js";
 import { coveringKeys, FunctionScope } from "../conditional/function-scope.js";
@@ -19,6 +20,7 @@ import type { ClientDeps } from "../shared.js";
 import { withRetries } from "../time/waiting.js";
 import { withSentTtls } from "../values/expiry.js";
 import { jsonOf } from "../values/json.js";
+import { toJsonOf } from "../values/values.js";
 import { checkedKey, encodeItems, type SentItems } from "./items.js";
 import type { TransactItems, TransactionKey, TransactionPut, TransactOptions, TransactResult } from "./types.js";
 
@@ -100,8 +102,8 @@ export async function transact(
   items: TransactItems,
   options: TransactOptions,
 ): Promise<TransactResult> {
-  checkFields("the options of transact", options, ["timeoutMs", "signal", "idempotencyKey"]);
-  const sent = encodeItems(items);
+  checkOptions("transact", options, AT_QUORUM);
+  const sent = encodeItems(items, toJsonOf(shared.useBigInt));
   // Nodes compare the ttl too, and the time that is left differs from call to call.
   if (typeof options.idempotencyKey === "string" && items.writes?.some((write) => (write as TransactionPut).expiresAt))
     throw badRequest(

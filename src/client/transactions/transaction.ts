@@ -7,7 +7,7 @@
  */
 
 import { bucketNameOf } from "../buckets/bucket-objects.js";
-import { checkFields } from "../checks/arguments.js";
+import { AT_QUORUM, checkOptions } from "../checks/option-checks.js";
 import { asQueuedCall, type QueuedCall } from "../conditional/call-queue.js";
 import { WindowedCall } from "../conditional/call-window.js";
 import { coveringKeys, FunctionScope } from "../conditional/function-scope.js";
@@ -22,8 +22,9 @@ import type { Bucket } from "../types/bucket-types.js";
 import type { KeyOrCell } from "../types/options.js";
 import { expiryAfter, Renewal } from "../values/expiry.js";
 import { FunctionReads } from "../values/function-reads.js";
-import { described, shown } from "../values/json.js";
+import { described, jsonOf, shown } from "../values/json.js";
 import { SchemaBucket } from "../values/schema.js";
+import { asText } from "../values/temporal.js";
 import { expiryOf } from "../values/values.js";
 import { checkedKey, checkedKeys, encodeWrite, nameOf, type SentCheck, type SentWrite } from "./items.js";
 import { commit, readTogether, type Stored } from "./requests.js";
@@ -32,6 +33,7 @@ import { stayQueued } from "./stay-queued.js";
 import type {
   NarrowedRead,
   Transaction,
+  TransactionCell,
   TransactionDeleteOptions,
   TransactionKey,
   TransactionOptions,
@@ -64,7 +66,7 @@ async function runUntilCommitted<Result>(
     throw badRequest(
       `transaction takes a function, not ${described(work)}; for lists of writes and checks, call transact`,
     );
-  checkFields("the options of transaction", options, ["timeoutMs", "signal", "runsMax"]);
+  checkOptions("transaction", options, AT_QUORUM);
   const { runsMax = RUNS_MAX, timeoutMs, signal } = options;
   if (typeof runsMax !== "number" || !(runsMax >= 1))
     throw badRequest(`runsMax is a number from 1, not ${shown(runsMax)}`);
@@ -164,20 +166,16 @@ class Run implements Transaction {
     return (await this.refusalOfWrite()) ?? ended;
   }
 
-  get<Value>(
-    bucket: string | Bucket,
-    key: string,
-    options: Pick<TransactionKey, "sort"> = {},
-  ): Promise<NarrowedRead<Value>> {
+  get<Value>(bucket: string | Bucket, key: string, options: TransactionCell = {}): Promise<NarrowedRead<Value>> {
     return guardedRead(this.readOne<Value>(bucket, key, options));
   }
 
   private async readOne<Value>(
     bucket: string | Bucket,
     key: string,
-    options: Pick<TransactionKey, "sort">,
+    options: TransactionCell,
   ): Promise<NarrowedRead<Value>> {
-    checkFields("the options of tx.get", options, ["sort"]);
+    checkOptions("tx.get", options, AT_QUORUM);
     const [read] = await this.read<Value>([
       checkedKey({ bucket: bucketNameOf(this.shared, bucket, "tx.get"), key, sort: options.sort }, "tx.get"),
     ]);
@@ -198,16 +196,20 @@ class Run implements Transaction {
 
   put(bucket: string | Bucket, key: string, value: unknown, options: TransactionPutOptions = {}): void {
     this.checkOpen();
-    checkFields("the options of tx.put", options, ["sort", "contentType", "ttl", "expiresAt", "fence"]);
+    checkOptions("tx.put", options, AT_QUORUM);
     const address = checkedKey(
       { bucket: bucketNameOf(this.shared, bucket, "tx.put"), key, sort: options.sort },
       "tx.put",
     );
-    const item = { ...options, ...address };
+    const { contentType, ttl, expiresAt, fence } = options;
+    const item = { ...address, contentType, ttl, expiresAt, fence };
     this.values.checkNoSpread(value);
     const toJson = (valid: unknown, place = "") => this.values.jsonOf(valid, place, address.bucket, nameOf(address));
     const encode = (valid: unknown) => encodeWrite({ ...item, value: valid }, "tx.put", toJson);
-    const write = bucket instanceof SchemaBucket ? bucket.withValid(key, value, encode) : encode(value);
+    const write =
+      bucket instanceof SchemaBucket
+        ? bucket.withValid(key, value, encode, undefined, this.values.formersOf(nameOf(address)))
+        : encode(value);
     const isSuccessor = !namesExpiry(options) && this.returned.has(nameOf(address));
     this.write(address, isSuccessor ? this.asSuccessor(address, write) : write);
   }
@@ -228,11 +230,11 @@ class Run implements Transaction {
 
   delete(bucket: string | Bucket, key: string, options: TransactionDeleteOptions = {}): void {
     this.checkOpen();
-    checkFields("the options of tx.delete", options, ["sort", "fence"]);
-    const write = encodeWrite(
-      { ...options, bucket: bucketNameOf(this.shared, bucket, "tx.delete"), key, delete: true },
-      "tx.delete",
-    );
+    checkOptions("tx.delete", options, AT_QUORUM);
+    const { fence } = options;
+    const sort = asText(options.sort);
+    const item = { bucket: bucketNameOf(this.shared, bucket, "tx.delete"), key, sort, fence, delete: true } as const;
+    const write = encodeWrite(item, "tx.delete", jsonOf);
     this.write(write, write);
   }
 

@@ -1,9 +1,11 @@
 /**
  * The public types of transactions. Like those of options.ts, they use no library's types.
  */
+
 import type { Buckets, InBucket, PutInBucket } from "../types/batch-types.js";
 import type { Bucket } from "../types/bucket-types.js";
 import type { Abort, Expiring, ForEachKey, KeyList, KeyOrCell, Narrowed } from "../types/options.js";
+import type { Duration, Instant } from "../types/temporal.js";
 
 /** A key, or a cell, of a bucket with `writes: agreed`. */
 export interface TransactionKey {
@@ -13,6 +15,12 @@ export interface TransactionKey {
   readonly key: string;
   /** The sort key of a cell, in a bucket of type `row`. */
   readonly sort?: string | undefined;
+}
+
+/** The option of a call or an item that may be about a cell. */
+export interface TransactionCell {
+  /** The sort key of a cell, in a bucket of type `row`. */
+  readonly sort?: string | Instant | undefined;
 }
 
 /** A key with the condition under which the transaction commits. A check must have a condition, and a write may. */
@@ -28,7 +36,7 @@ export interface TransactionCheck extends TransactionKey {
 }
 
 /** Options of `tx.delete`. */
-export interface TransactionDeleteOptions extends Pick<TransactionKey, "sort"> {
+export interface TransactionDeleteOptions extends TransactionCell {
   /** The `token` of a lock. The transaction rejects with the code `fenced` if the key has seen a higher one. */
   readonly fence?: number | undefined;
 }
@@ -41,17 +49,17 @@ export interface TransactionPutOptions extends TransactionDeleteOptions, Expirin
    * The value expires after this time: `60s`, `1.5h`, `30d`, or a number of milliseconds. With `none` it never does. With
    * `keep`, it expires when the old one would have; in `transact` that needs a `version`.
    */
-  readonly ttl?: "keep" | "none" | (string & {}) | number | undefined;
+  readonly ttl?: "keep" | "none" | (string & {}) | number | Duration | undefined;
 }
 
 /** A put among the `writes` of `transact`. */
-export interface TransactionPut extends TransactionCheck, TransactionPutOptions {
+export interface TransactionPut extends TransactionCheck, Omit<TransactionPutOptions, "sort"> {
   /** A string is stored as text, a Uint8Array as bytes, anything else as JSON. */
   readonly value: unknown;
 }
 
 /** A delete among the `writes` of `transact`. */
-export interface TransactionDelete extends TransactionCheck, TransactionDeleteOptions {
+export interface TransactionDelete extends TransactionCheck, Omit<TransactionDeleteOptions, "sort"> {
   /** Marks this item as a delete. */
   readonly delete: true;
 }
@@ -64,18 +72,24 @@ export interface TransactItems {
   readonly checks?: readonly TransactionCheck[] | undefined;
 }
 
-/** The items of `transact`, which may have a bucket itself in place of its name. */
+/** The items of `transact`, which may have a bucket itself in place of its name, and an instant as their sort key. */
 export interface TypedTransactItems<Written extends Buckets, Checked extends Buckets> {
   readonly writes?: { readonly [At in keyof Written]: TypedWrite<Written[At]> } | readonly [] | undefined;
-  readonly checks?: { readonly [At in keyof Checked]: InBucket<TransactionCheck, Checked[At]> } | undefined;
+  readonly checks?:
+    | { readonly [At in keyof Checked]: InBucket<AtCell<TransactionCheck, Checked[At]>, Checked[At]> }
+    | undefined;
 }
 
-type TypedWrite<Given> = PutInBucket<TransactionPut, Given> | InBucket<TransactionDelete, Given>;
+type TypedWrite<Given> =
+  PutInBucket<AtCell<TransactionPut, Given>, Given> | InBucket<AtCell<TransactionDelete, Given>, Given>;
+
+/** An item whose sort key may be an instant. A function that stands in for `transact` sees strings, as for `InBucket`. */
+type AtCell<Item, Given> = unknown extends Given ? Item : Omit<Item, "sort"> & TransactionCell;
 
 /** Options of `transact`. */
 export interface TransactOptions {
   /** Milliseconds for each request. One that fails is tried up to three times. Default: the `timeoutMs` of the client. */
-  readonly timeoutMs?: number | undefined;
+  readonly timeoutMs?: number | Duration | undefined;
   /** An AbortSignal that ends the call. The transaction may have committed. */
   readonly signal?: Abort | undefined;
   /** Names the transaction, so that a retry with the same items is applied only once. Default: a random name. */
@@ -138,7 +152,7 @@ export interface Transaction {
   get<Value = unknown>(
     bucket: BucketOrName<Value>,
     key: string,
-    options?: Pick<TransactionKey, "sort">,
+    options?: TransactionCell,
   ): Promise<NarrowedRead<Value>>;
   /** Reads several keys, or cells such as `{ key, sort }`, in one request. The results are in the same order. */
   getMany<Value = unknown, Keys extends KeyList = AtLeast[4]>(

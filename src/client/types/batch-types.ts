@@ -16,6 +16,7 @@ import type {
   Plain,
   WriteResult,
 } from "./options.js";
+import type { Duration, Instant, ZonedDateTime } from "./temporal.js";
 
 /** A `get` in a batch: the key, or the cell, to read. */
 export interface BatchRead {
@@ -24,7 +25,7 @@ export interface BatchRead {
   /** The key in that bucket. */
   readonly key: string;
   /** The sort key of a cell, in a bucket of type `row`. */
-  readonly sort?: string | undefined;
+  readonly sort?: string | Instant | undefined;
 }
 
 /** A `put` in a batch, with its options. */
@@ -34,13 +35,13 @@ export interface BatchPut extends BatchRead, Expiring {
   /** The content type to store. */
   readonly contentType?: string | undefined;
   /** The value expires after this time: `60s`, `12h`, or a number of milliseconds. With `none` it never does. */
-  readonly ttl?: "none" | (string & {}) | number | undefined;
+  readonly ttl?: "none" | (string & {}) | number | Duration | undefined;
   /** The `context` of an earlier response: this write replaces or removes what that response has seen. */
   readonly context?: string | undefined;
   /** Makes this write idempotent, as for `put`: it is applied once, however often it is sent. */
   readonly idempotencyKey?: string | true | undefined;
   /** The timestamp of this write in microseconds since 1970, in a bucket with `clientStamps`. */
-  readonly stamp?: number | undefined;
+  readonly stamp?: number | Instant | ZonedDateTime | undefined;
   /** Write only if the key has no value, as `create` does. Otherwise the result has the error `precondition-failed`. */
   readonly ifAbsent?: boolean | undefined;
   /** Write only if the key still has this version, as for `put`. Undefined means that it has no value. */
@@ -60,7 +61,7 @@ export interface BatchDelete extends BatchRead {
   /** Makes this write idempotent, as for `put`: it is applied once, however often it is sent. */
   readonly idempotencyKey?: string | true | undefined;
   /** The timestamp of this write in microseconds since 1970, in a bucket with `clientStamps`. */
-  readonly stamp?: number | undefined;
+  readonly stamp?: number | Instant | ZonedDateTime | undefined;
   /** Delete only if the key still has this version, as for `delete`. */
   readonly version?: string | undefined;
   /** The name of `version` over HTTP. It means the same, except that undefined is no condition. */
@@ -102,9 +103,9 @@ export interface BatchOptions extends Pick<LevelOptions, "r" | "w"> {
   /** One consistency level for all items, or `{ read: 'ONE', write: 'QUORUM' }`. */
   readonly consistency?: Consistency | BatchLevels | undefined;
   /** Milliseconds for the whole batch, retries included. Default: the `timeoutMs` of the client. */
-  readonly timeoutMs?: number | undefined;
+  readonly timeoutMs?: number | Duration | undefined;
   /** When the node sends a read to one more replica, as for `get`: `p95`, `10ms`, `tied` or `never`. */
-  readonly hedge?: string | undefined;
+  readonly hedge?: string | Duration | undefined;
   /** With `never`, the reads do not repair replicas that are behind. */
   readonly readRepair?: "never" | undefined;
   /** With `never`, the reads return the siblings, even if a bucket has a merge function. */

@@ -1,8 +1,10 @@
 /**
  * The public types of secondary indexes. Like those of options.ts, they use no library's types.
  */
+
 import type { SpeltLevels } from "./level-spelling.js";
 import type { CallOptions, GetResult, OneValue, Paged, Single } from "./options.js";
+import type { Duration, Instant } from "./temporal.js";
 
 /** A secondary index of a bucket. `Value` is the type of the bucket's values. */
 export interface Index<Value = unknown> {
@@ -33,16 +35,16 @@ export interface Index<Value = unknown> {
 }
 
 /** What a field of an index can be compared with. Values of different types are never equal. */
-export type FieldValue = string | number | boolean | null;
+export type FieldValue = string | number | boolean | null | Instant;
 
 /** Options of `find` and `each`. Without `equal` and bounds, all values that have an entry match. Any other option is refused. */
 export interface FindOptions extends CallOptions {
   /** The values of the first fields of the index, in their order. */
   readonly equal?: readonly FieldValue[] | undefined;
   /** The lower bound of the next field (inclusive), even if the index sorts it in descending order. */
-  readonly from?: string | number | undefined;
+  readonly from?: string | number | Instant | undefined;
   /** The upper bound of the next field (exclusive). */
-  readonly to?: string | number | undefined;
+  readonly to?: string | number | Instant | undefined;
   /** Find only values whose next field is a string with this prefix. */
   readonly prefix?: string | undefined;
   /** Read the index in reverse order. `from` stays the lower bound, and `to` the upper one. */
@@ -52,7 +54,7 @@ export interface FindOptions extends CallOptions {
   /** The `next` of the previous page of the same query. `null` and undefined ask for the first page. */
   readonly after?: string | null | undefined;
   /** When the node asks one more replica, as for `get`: `p95`, `10ms`, `tied` or `never`. */
-  readonly hedge?: string | undefined;
+  readonly hedge?: string | Duration | undefined;
   /** Reject with a SiblingsError when a key has more than one value. */
   readonly single?: boolean | undefined;
 }

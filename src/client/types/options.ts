@@ -8,6 +8,7 @@ import type { MurmurError, Sibling, Written } from "../errors.js";
 import type { ClientLimits } from "../limits.js";
 import type { ConsistencyLevel, ReplicaRole, ReplicaState } from "./closed-sets.js";
 import type { MapFields } from "./collection-types.js";
+import type { Duration, Instant, ZonedDateTime } from "./temporal.js";
 
 /**
  * How many replicas must respond: `ONE`, `TWO`, `THREE`, `QUORUM`, `ALL`, `LOCAL_ONE`, `LOCAL_QUORUM`, `EACH_QUORUM`,
@@ -47,18 +48,21 @@ export interface MurmurClientOptions extends LevelOptions {
    */
   readonly priority?: "normal" | "background" | undefined;
   /** Milliseconds for a whole call, retries included. Default: 2000, or 10000 with the priority `background`. */
-  readonly timeoutMs?: number | undefined;
+  readonly timeoutMs?: number | Duration | undefined;
   /** With `never`, the client sends no hedged reads or writes: it does not ask a second node when the first is slow. */
   readonly hedge?: "never" | undefined;
   /**
    * Collect increments of a counter for this many milliseconds, and send only their sum. Default: 0, send each at once.
    */
-  readonly coalesceMs?: number | undefined;
+  readonly coalesceMs?: number | Duration | undefined;
   /** Other limits of the client by name, such as `{ socketsMax: 16 }`. */
-  readonly limits?: { readonly [Name in keyof ClientLimits]?: number | undefined } | undefined;
+  readonly limits?: { readonly [Name in keyof ClientLimits]?: Limit<Name> | undefined } | undefined;
   /** Send requests to `nodes` alone, and to no address that they name, which admin ports require. */
   readonly onlyGivenNodes?: boolean | undefined;
-  /** Read every integer beyond ±(2^53-1) as a BigInt, and not only those whose digits a number would change. */
+  /**
+   * Read every integer beyond ±(2^53-1) as a BigInt, and write such a number with an exponent, so that it stays a number.
+   * With false, only an integer whose digits a number would change is read as a BigInt. Default: true.
+   */
   readonly useBigInt?: boolean | undefined;
   /** @internal For the command `murmur`: further headers of each request to the node at this address. */
   readonly headersFor?: ((url: string) => Readonly<Record<string, string>>) | undefined;
@@ -66,10 +70,13 @@ export interface MurmurClientOptions extends LevelOptions {
   readonly onYielded?: (() => void) | undefined;
 }
 
+/** A limit of the client. Those in milliseconds take a duration too. */
+type Limit<Name> = Name extends `${string}Ms${"" | "Max" | "Min"}` ? number | Duration : number;
+
 /** The options of `client.ready()`. */
 export interface ReadyOptions {
   /** Milliseconds to wait at most. Default: 60000. */
-  readonly timeoutMs?: number | undefined;
+  readonly timeoutMs?: number | Duration | undefined;
   /** Ends the wait, which then rejects with the signal's reason. */
   readonly signal?: Abort | undefined;
 }
@@ -79,7 +86,7 @@ export interface CloseOptions {
   /** Reject new calls, and let the calls in flight finish first. Default: false. */
   readonly drain?: boolean | undefined;
   /** Milliseconds after which a drain rejects the calls that are left. Default: 8000. */
-  readonly timeoutMs?: number | undefined;
+  readonly timeoutMs?: number | Duration | undefined;
 }
 
 /** What a client has sent besides the first request of each call, or has held back, since it was made. */
@@ -101,7 +108,7 @@ export interface BucketOptions extends LevelOptions {
   /**
    * Collect increments of a counter for this many milliseconds, and send only their sum. Default: the client's setting.
    */
-  readonly coalesceMs?: number | undefined;
+  readonly coalesceMs?: number | Duration | undefined;
 }
 
 /** The options of a bucket that validates the values which are written through it. */
@@ -143,7 +150,7 @@ export interface Abort {
 /** The options that all reads and writes of a bucket take. */
 export interface CallOptions extends LevelOptions {
   /** Milliseconds for the whole call, retries included. Default: the `timeoutMs` of the client. */
-  readonly timeoutMs?: number | undefined;
+  readonly timeoutMs?: number | Duration | undefined;
   /** An AbortSignal that ends the call. An aborted write may have been applied. */
   readonly signal?: Abort | undefined;
 }
@@ -151,7 +158,7 @@ export interface CallOptions extends LevelOptions {
 /** The options of a call about one key, or about one cell of a key. */
 export interface CellOptions extends CallOptions {
   /** The sort key of a cell, in a bucket of type `row`. */
-  readonly sort?: string | undefined;
+  readonly sort?: string | Instant | undefined;
 }
 
 /** Options of `get`, `count`, `elements` and `fields`. */
@@ -160,7 +167,7 @@ export interface GetOptions extends CellOptions {
    * When the node sends the read to one more replica, because the first ones are slow: `p95`, `p99.9`, `10ms`, `tied` or
    * `never`. With `never`, the client does not send it to a second node either.
    */
-  readonly hedge?: string | undefined;
+  readonly hedge?: string | Duration | undefined;
   /** With `never`, this read does not repair replicas that are behind. */
   readonly readRepair?: "never" | undefined;
   /** With `never`, the read returns the siblings, even if the bucket has a merge function. */
@@ -178,7 +185,7 @@ export type GetManyOptions = Omit<GetOptions, "sort" | "written">;
 export type Single<Options> = Options & { readonly single: true };
 
 /** A key, or a cell of a key in a bucket of type `row`. */
-export type KeyOrCell = string | { readonly key: string; readonly sort?: string | undefined };
+export type KeyOrCell = string | { readonly key: string; readonly sort?: string | Instant | undefined };
 
 /** The keys of `getMany`. The empty tuple makes TypeScript count the keys of a literal list. */
 export type KeyList = readonly KeyOrCell[] | readonly [];
@@ -188,8 +195,11 @@ export type ForEachKey<Keys extends KeyList, Result> = { -readonly [At in keyof 
 
 /** Options of `delete`. */
 export interface DeleteOptions extends CellOptions {
-  /** With `never`, the client does not send this write of a register to a second node when the first is slow. */
-  readonly hedge?: "never" | undefined;
+  /**
+   * With `never`, the client does not send this write of a register to a second node when the first is slow. The policies
+   * of reads are ignored.
+   */
+  readonly hedge?: string | Duration | undefined;
   /** The `context` of an earlier response: this write replaces what that response has seen. */
   readonly context?: string | undefined;
   /**
@@ -203,7 +213,7 @@ export interface DeleteOptions extends CellOptions {
    * The write with the latest timestamp wins, in whatever order they arrive. The client repeats such a write when its
    * outcome is unknown.
    */
-  readonly stamp?: number | undefined;
+  readonly stamp?: number | Instant | ZonedDateTime | undefined;
   /**
    * Write only if the key still has this version: the `version` of a read, the `context` of a write, or an ETag. Otherwise
    * the call rejects with the code `precondition-failed`. Needs a bucket with `writes: agreed`.
@@ -224,11 +234,11 @@ export interface DeleteOptions extends CellOptions {
 /** The option of each write that takes a `ttl`. */
 export interface Expiring {
   /**
-   * Instead of `ttl`, when the value expires: a Date, an ISO string, or milliseconds since 1970. If this machine's
+   * Instead of `ttl`, when the value expires: a Date, an instant, an ISO string, or milliseconds since 1970. If this machine's
    * clock is wrong, the value lives for the time that is left by that clock. A time that has passed lets the value
    * expire at once.
    */
-  readonly expiresAt?: Date | string | number | undefined;
+  readonly expiresAt?: Date | Instant | ZonedDateTime | string | number | undefined;
 }
 
 /** Options of `update`. `timeoutMs` is for each of its requests; one that fails for a transient reason gets three tries. */
@@ -236,7 +246,7 @@ export interface UpdateOptions extends CellOptions, Expiring {
   /** The content type to store, as for `put`. Without it, `update` keeps the content type that it has read. */
   readonly contentType?: string | undefined;
   /** The new value expires after this time, or never with `none`. With `keep`, it expires when the old one would have. */
-  readonly ttl?: "keep" | "none" | (string & {}) | number | undefined;
+  readonly ttl?: "keep" | "none" | (string & {}) | number | Duration | undefined;
   /** The `token` of a lock. The call rejects with the code `fenced` if the key has seen a higher one. */
   readonly fence?: number | undefined;
 }
@@ -273,18 +283,18 @@ export type CompareResult<Value = unknown> =
 /** Options of `lock` and `lead`. */
 export interface LockOptions {
   /** How long the lock stays when it is not renewed: `10s`, or a number of milliseconds. */
-  readonly ttl: string | number;
+  readonly ttl: string | number | Duration;
   /**
    * How many milliseconds to wait while another client has it; then the call rejects with the code `locked`. 0: try once.
    * Default: wait forever. The call also waits through an outage; if the time ends during one, it rejects with that
    * error.
    */
-  readonly waitMs?: number | undefined;
-  /** An AbortSignal that ends the waiting. */
+  readonly waitMs?: number | Duration | undefined;
+  /** An AbortSignal that ends the waiting. In `lead`, it also aborts the signal of the task. */
   readonly signal?: Abort | undefined;
 }
 
-/** A lock that this client holds. */
+/** A lock that this client holds. With `await using`, the end of the block releases it. */
 export interface Lock {
   /** The fencing token. Each later holder has a higher one. */
   readonly token: number;
@@ -294,12 +304,13 @@ export interface Lock {
   renew(): Promise<void>;
   /** Lets others take the lock at once. Does nothing if it was lost. */
   release(): Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
 }
 
 /** An AbortSignal, where the program has its type. */
 type FullSignal = typeof globalThis extends { AbortSignal: { prototype: infer Signal } } ? Signal : Abort;
 
-/** The argument of the task of `lead`: the fencing token of the lock, and the signal that aborts when it is lost. */
+/** The argument of the task of `lead`: the fencing token of the lock, and a signal that aborts when it is lost, or with the call's own. */
 export type Leader = Pick<Lock, "token" | "signal">;
 
 /** Options of `put`. */
@@ -310,7 +321,7 @@ export interface PutOptions extends DeleteOptions, Expiring {
    * The value expires after this time: `60s`, `1.5h`, `30d`, or a number of milliseconds. With `none` it never does, even
    * if its bucket has a `ttl`. Beside a `version`, also `keep`.
    */
-  readonly ttl?: "keep" | "none" | (string & {}) | number | undefined;
+  readonly ttl?: "keep" | "none" | (string & {}) | number | Duration | undefined;
   /** Write only if the key has no value, or reject with `precondition-failed`. Needs a bucket with `writes: agreed`. */
   readonly ifAbsent?: boolean | undefined;
 }
@@ -344,12 +355,12 @@ export interface Extending {
    * The whole key or cell lives at least for this time: `60s`, `30d`, or a number of milliseconds. With `none` it never
    * expires. Default: the `ttl` of the bucket. A key that never expires rejects a time with the code `permanent-key`.
    */
-  readonly ttl?: "none" | (string & {}) | number | undefined;
+  readonly ttl?: "none" | (string & {}) | number | Duration | undefined;
   /**
-   * Instead of `ttl`, until when it lives at least, by the clocks of the nodes: a Date, an ISO string, or milliseconds
+   * Instead of `ttl`, until when it lives at least, by the clocks of the nodes: a Date, an instant, an ISO string, or milliseconds
    * since 1970. A time that has passed creates no key.
    */
-  readonly expiresAt?: Date | string | number | undefined;
+  readonly expiresAt?: Date | Instant | ZonedDateTime | string | number | undefined;
 }
 
 /** Options of `touch`. */
@@ -432,9 +443,9 @@ export interface EntriesOptions extends KeysOptions, Pick<GetOptions, "single"> 
 /** Selects cells of a key by their sort keys. Without any of the three, it selects all. */
 export interface CellSelection extends CallOptions {
   /** The lower bound: cells with an earlier sort key are left out. */
-  readonly from?: string | undefined;
+  readonly from?: string | Instant | undefined;
   /** The end: cells with this sort key or a later one are left out. */
-  readonly to?: string | undefined;
+  readonly to?: string | Instant | undefined;
   /** Select only cells whose sort keys have this prefix. */
   readonly prefix?: string | undefined;
 }
@@ -451,9 +462,9 @@ export interface DeleteCellsOptions extends CellSelection {
 }
 
 /** Options of `range` and `eachCell`. */
-export interface RangeOptions extends DeleteCellsOptions, Pick<GetOptions, "hedge"> {
+export interface RangeOptions extends Omit<DeleteCellsOptions, "after">, Pick<GetOptions, "hedge"> {
   /** The `next` of the previous page, or a sort key, which is left out. `null` and undefined ask for the first page. */
-  readonly after?: string | null | undefined;
+  readonly after?: string | Instant | null | undefined;
   /** Begin with the last cell. `from` stays the lower bound and `to` the upper one. */
   readonly reverse?: boolean | undefined;
   /** Reject with a SiblingsError when a cell has more than one value. */

@@ -13,6 +13,7 @@ import { ttlOf } from "../checks/arguments.js";
 import { badRequest } from "../errors.js";
 import type { Extending, PutOptions } from "../types/options.js";
 import { kindOf, shown } from "./json.js";
+import { sinceEpoch } from "./temporal.js";
 
 /** A `ttl` for a node, or the time of an `expiresAt`. */
 export type Expiry = string | Date | undefined;
@@ -31,22 +32,36 @@ export type SentPutOptions = Omit<PutOptions, "ttl"> & { readonly ttl?: PutOptio
 /** An earlier time is most likely one in seconds, and would let the value expire at once. */
 export const EXPIRY_MS_MIN: number = Date.UTC(1971, 0);
 
-export function expiryIn({ ttl, expiresAt }: Pick<PutOptions, "ttl" | "expiresAt">): Expiry {
-  if ((ttl as unknown) instanceof Date)
-    throw badRequest("ttl takes a duration such as '60s'; give a Date as expiresAt");
-  if (expiresAt === undefined || expiresAt === null) return ttlOf(ttl);
+const ISO_TIME = /^(\d{4}-\d\d-\d\d)(T.*(Z|[+-]\d\d:\d\d))?$/;
+const TIMES: ReadonlySet<string> = new Set(["Date", "Temporal.Instant", "Temporal.ZonedDateTime"]);
+
+/** Any other text would be read by the rules and the time zone of this machine, which take 30 February for a day in March. */
+function isIsoTime(text: string): boolean {
+  const day = ISO_TIME.exec(text)?.[1];
+  return day !== undefined && new Date(day).toJSON()?.startsWith(day) === true;
+}
+
+export function expiryIn({ ttl, expiresAt: given }: Pick<PutOptions, "ttl" | "expiresAt">): Expiry {
+  if (typeof ttl === "object" && ttl !== null && TIMES.has(kindOf(ttl)))
+    throw badRequest(`ttl takes a duration such as '60s'; give a ${kindOf(ttl)} as expiresAt`);
+  if (given === undefined || given === null) return ttlOf(ttl);
   if (ttl !== undefined) throw badRequest("ttl and expiresAt both say when the value expires: give one of them");
 
-  // Any other text would be read by the rules and the time zone of this machine.
-  const isLocal = typeof expiresAt === "string" && !/^\d{4}-\d\d-\d\d(T.*(Z|[+-]\d\d:\d\d))?$/.test(expiresAt);
+  const expiresAt = sinceEpoch(given, "ms");
+  const kind = kindOf(Object(expiresAt));
+  if (kind.startsWith("Temporal.")) {
+    const remedy =
+      kind === "Temporal.Duration" ? "give it as ttl" : "it has no time zone, so give its toZonedDateTime()";
+    throw badRequest(`expiresAt takes an instant, not a ${kind}; ${remedy}`);
+  }
   const time = new Date(expiresAt);
-  if (time.getTime() >= EXPIRY_MS_MIN && !isLocal) return time;
+  if (time.getTime() >= EXPIRY_MS_MIN && (typeof expiresAt !== "string" || isIsoTime(expiresAt))) return time;
   if (time.getTime() < EXPIRY_MS_MIN) {
     throw badRequest(
       `expiresAt is ${time.toISOString()}, and a time before 1971 is taken for a mistake: multiply a count of seconds by 1000, or call delete to remove the value now`,
     );
   }
-  if (kindOf(expiresAt as object) === "Date") throw badRequest("expiresAt is an invalid Date");
+  if (kind === "Date") throw badRequest("expiresAt is an invalid Date");
   throw badRequest(
     `expiresAt takes a Date, a text such as '2030-01-01T00:00:00Z', or milliseconds since 1970, not ${shown(expiresAt)}`,
   );

@@ -8,20 +8,32 @@
  *
  * Looking through a value costs a fraction of `JSON.stringify`: 0.3 µs for an object of ten fields.
  */
+
 import { stringifyWithBigInts } from "../../util/big-integers.js";
+import { spellingOf } from "../../util/json-spelling.js";
 import { isPlain } from "../../util/json-value.js";
 import { badRequest } from "../errors.js";
+
+/** The state of one look through a value. */
+interface Walk {
+  /** The objects around a part, to find circular references. There are none unless `JSON.stringify` has failed. */
+  readonly above: object[] | undefined;
+  /** Whether the value may have a part that json-spelling.ts writes. Few have, and that takes several times as long. */
+  needsSpelling: boolean;
+}
 
 /**
  * The value as JSON. Throws a BadRequestError that names the first part that JSON would change. `what` begins its
  * place; if it is empty, the place begins with a field.
  */
-export function jsonOf(value: unknown, what = "value"): string {
+export function jsonOf(value: unknown, what = "value", useBigInt = true): string {
   let json: string | undefined;
   let loss: string | undefined;
   try {
+    const walk: Walk = { above: undefined, needsSpelling: false };
     json = stringifyWithBigInts(value);
-    loss = lossIn(value);
+    loss = lossIn(value, walk);
+    if (walk.needsSpelling) json = stringifyWithBigInts(value, spellingOf(useBigInt));
   } catch (error) {
     throw badRequest(complaintOf(value, what, error as Error));
   }
@@ -37,7 +49,7 @@ const STACK_OVERFLOW = /^Maximum call stack size exceeded/;
 /** Why `JSON.stringify` has thrown: a circular reference, too many levels, or an error in the user's code. */
 function complaintOf(value: unknown, what: string, error: Error): string {
   try {
-    const loss = lossIn(value, []);
+    const loss = lossIn(value, { above: [], needsSpelling: false });
     if (loss !== undefined) return placed(what, loss);
   } catch {
     // A getter that throws, or too many levels to look through.
@@ -54,15 +66,16 @@ function placed(what: string, loss: string): string {
 /**
  * The place of the first part that JSON would change, and why: `.items[0].price is NaN, …`. Undefined if there is none.
  *
- * The result of a `toJSON` is not checked, because its class has chosen it. `above`: the objects around the value, to
- * find circular references. It is given only after `JSON.stringify` has failed, because otherwise there are none.
+ * The result of a `toJSON` is not checked, because its class has chosen it.
  */
-function lossIn(value: unknown, above?: object[]): string | undefined {
+function lossIn(value: unknown, walk: Walk): string | undefined {
   switch (typeof value) {
     case "number":
+      if (Math.abs(value) <= Number.MAX_SAFE_INTEGER) return undefined;
+      walk.needsSpelling = true;
       return Number.isFinite(value) ? undefined : ` is ${value}, which JSON cannot keep; ${INSTEAD}`;
     case "object":
-      return value === null ? undefined : lossInObject(value, above);
+      return value === null ? undefined : lossInObject(value, walk);
     case "symbol":
       return ` is a symbol, which JSON cannot keep; ${INSTEAD}`;
     default:
@@ -72,32 +85,34 @@ function lossIn(value: unknown, above?: object[]): string | undefined {
 
 const INSTEAD = "put null or a string instead";
 
-function lossInObject(value: object, above?: object[]): string | undefined {
+function lossInObject(value: object, walk: Walk): string | undefined {
   if (ArrayBuffer.isView(value)) return refusal(value, "put a Uint8Array alone as the value, or its base64 text");
-  if (hasToJson(value)) return lossInDate(value);
-  if (above?.includes(value)) return " lies in itself, which JSON cannot express";
-  above?.push(value);
-  const loss = Array.isArray(value) ? lossInArray(value, above) : (lossInClass(value) ?? lossInFields(value, above));
-  above?.pop();
+  if (hasToJson(value)) return lossInOwnJson(value, walk);
+  if (walk.above?.includes(value)) return " lies in itself, which JSON cannot express";
+  walk.above?.push(value);
+  const loss = Array.isArray(value)
+    ? lossInArray(value, walk)
+    : (lossInClass(value, walk) ?? lossInFields(value, walk));
+  walk.above?.pop();
   return loss;
 }
 
-function lossInArray(array: readonly unknown[], above?: object[]): string | undefined {
+function lossInArray(array: readonly unknown[], walk: Walk): string | undefined {
   for (let index = 0; index < array.length; index++) {
     const value = array[index];
     // In an object, fields of these types are left out. In an array they would become null.
     const isNothing = value === undefined || typeof value === "function";
     const loss = isNothing
       ? ` is ${nameOf(value)}, which JSON cannot keep; put null or leave it out`
-      : lossIn(value, above);
+      : lossIn(value, walk);
     if (loss !== undefined) return `[${index}]${loss}`;
   }
   return undefined;
 }
 
-function lossInFields(object: object, above?: object[]): string | undefined {
+function lossInFields(object: object, walk: Walk): string | undefined {
   for (const name of Object.keys(object)) {
-    const loss = lossIn((object as Readonly<Record<string, unknown>>)[name], above);
+    const loss = lossIn((object as Readonly<Record<string, unknown>>)[name], walk);
     if (loss !== undefined) return stepTo(name) + loss;
   }
   return undefined;
@@ -148,19 +163,21 @@ export function described(value: unknown): string {
   return typeof value === "object" && value !== null ? `this ${kindOf(value)}` : shown(value);
 }
 
-/** A Date that is not valid would become null. */
-function lossInDate(value: object): string | undefined {
-  const isInvalid = kindOf(value) === "Date" && Number.isNaN(Number(value));
+/** Of the objects with a `toJSON`, a Date that is not valid would become null. Any other may be an instant, or hold one. */
+function lossInOwnJson(value: object, walk: Walk): string | undefined {
+  const isDate = kindOf(value) === "Date";
+  walk.needsSpelling ||= !isDate;
+  const isInvalid = isDate && Number.isNaN(Number(value));
   return isInvalid ? ` is an invalid Date, which JSON cannot keep; ${INSTEAD}` : undefined;
 }
 
 /** Refuses objects whose content is not in their fields, such as a Map. Other instances are stored by their fields. */
-function lossInClass(value: object): string | undefined {
+function lossInClass(value: object, walk: Walk): string | undefined {
   if (Symbol.asyncIterator in value) return STREAM;
   const prototype: unknown = Object.getPrototypeOf(value);
   if (prototype === Object.prototype || prototype === null) return undefined;
   const kind = kindOf(value);
-  if (kind === "Number") return lossIn(Number(value));
+  if (kind === "Number") return lossIn(Number(value), walk);
   if (kind === "Object") return isPlain(value) ? undefined : lossInInstance(value);
   const isEmptied = !EXPRESSED.has(kind) && !hasKeptField(value);
   return isEmptied || kind === "Error" ? refusal(value, REMEDIES[kind] ?? "put its content") : undefined;

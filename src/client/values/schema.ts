@@ -1,9 +1,10 @@
 /**
  * Buckets that validate each value with a Standard Schema before they send it.
  */
+
 import { isSpreadOf } from "../../util/spread.js";
 import { ClientBucket } from "../buckets/bucket.js";
-import { warnOnce } from "../checks/option-checks.js";
+import { snapshotOfOptions, warnOnce } from "../checks/option-checks.js";
 import { FunctionScope } from "../conditional/function-scope.js";
 import { BadRequestError, badRequest } from "../errors.js";
 import type { ClientDeps } from "../shared.js";
@@ -16,11 +17,13 @@ import type {
   PutOptions,
   Schema,
   SchemaIssue,
+  SchemaOptions,
   SchemaResult,
   UpdateOptions,
   WriteResult,
 } from "../types/options.js";
 import { instanceIn, shown, stepTo } from "./json.js";
+import { comparableOf, StoredParts } from "./stored-parts.js";
 
 /** A long list may have an issue for each element. The message names the first ones, and the error's `cause` has all. */
 const NAMED_ISSUES_MAX = 5;
@@ -45,14 +48,17 @@ export class SchemaBucket extends ClientBucket {
 
   /**
    * Calls `use` with the schema's output for a value, or throws a BadRequestError. That happens at once unless the schema
-   * is asynchronous, so the caller of a write may change its object as soon as the call has returned.
+   * is asynchronous, so the caller of a write may change its object as soon as the call has returned. `formers` has what
+   * the function of an update or a transaction has read of the key (stored-parts.ts).
    */
   withValid<Result>(
     key: string,
     value: unknown,
     use: (valid: unknown) => Result,
     signal?: Abort,
+    formers: readonly string[] = [],
   ): Result | Promise<Result> {
+    const storedParts = formers.length === 0 ? undefined : new StoredParts(value, formers);
     const goOn = (result: SchemaResult<unknown>): Result => {
       if (result.issues) throw schemaError(this.name, key, result.issues);
       const instance = instanceIn(result.value);
@@ -60,7 +66,9 @@ export class SchemaBucket extends ClientBucket {
         const remedy = `: value${instance}. Reads return plain JSON despite their type, and update passes that to the schema; let the schema output JSON, as z.iso.datetime() does`;
         warnOnce(`the schema of ${this.name} has an output that JSON cannot keep`, () => remedy);
       }
-      return use(result.value);
+      const kept = storedParts?.keptIn(result.value) ?? result;
+      if ("changed" in kept) throw changeError(this.name, key, kept.changed);
+      return use(kept.value);
     };
     const result = this.schema["~standard"].validate(value);
     if (!("then" in result)) return goOn(result);
@@ -69,13 +77,13 @@ export class SchemaBucket extends ClientBucket {
 
   override async put(key: string, value: unknown, options?: PutOptions): Promise<WriteResult> {
     return await this.asOneCall("put", (begun) =>
-      this.withValid(key, value, (valid) => begun.put(key, valid, options), options?.signal),
+      this.withValid(key, value, (valid) => begun.put(key, valid, this.withoutSchema(options)), options?.signal),
     );
   }
 
   override async create(key: string, value: unknown, options?: CreateOptions): Promise<boolean> {
     return await this.asOneCall("create", (begun) =>
-      this.withValid(key, value, (valid) => begun.create(key, valid, options), options?.signal),
+      this.withValid(key, value, (valid) => begun.create(key, valid, this.withoutSchema(options)), options?.signal),
     );
   }
 
@@ -85,7 +93,12 @@ export class SchemaBucket extends ClientBucket {
     options: CompareOptions,
   ): Promise<CompareResult<Value>> {
     return await this.asOneCall("compareAndSet", (begun) =>
-      this.withValid(key, value, (valid) => begun.compareAndSet(key, valid as Value, options), options?.signal),
+      this.withValid(
+        key,
+        value,
+        (valid) => begun.compareAndSet(key, valid as Value, this.withoutSchema(options)),
+        options?.signal,
+      ),
     );
   }
 
@@ -96,12 +109,20 @@ export class SchemaBucket extends ClientBucket {
   ): Promise<Value | undefined> {
     if (typeof change !== "function") return super.update(key, change, options);
     const validChange = async (value: Value | undefined) => {
+      // The function may change its argument.
+      const formers = value === undefined ? [] : [comparableOf(value) as string];
       const next = await change(value);
       // The update refuses a spread. The schema might strip its fields, and so hide that the value is lost.
       if (next === undefined || isSpreadOf(next, value)) return next;
-      return await this.withValid(key, next, (valid) => valid as Value);
+      return await this.withValid(key, next, (valid) => valid as Value, undefined, formers);
     };
-    return super.update(key, validChange, options);
+    return super.update(key, validChange, this.withoutSchema(options));
+  }
+
+  /** A write refuses a schema among its options, unless it is that of its bucket, with which it may share them. */
+  private withoutSchema<Options extends object | undefined>(options: Options): Options {
+    const isShared = (options as Partial<SchemaOptions> | undefined)?.schema === this.schema;
+    return isShared ? { ...snapshotOfOptions("put", options as Options & object), schema: undefined } : options;
   }
 
   override add(): Promise<never> {
@@ -120,6 +141,12 @@ export class SchemaBucket extends ClientBucket {
   private async refuseEdit(call: string): Promise<never> {
     throw this.errors.explain(badRequest(EDITS_REFUSAL), call);
   }
+}
+
+function changeError(bucket: string, key: string, place: string): Error {
+  return badRequest(
+    `the schema of ${bucket} would change ${place} of the key ${shown(key)}, which the function has left as it was stored; change the key through a bucket whose schema leaves stored values as they are, or let the function return that part in another form`,
+  );
 }
 
 function schemaError(bucket: string, key: string, issues: readonly SchemaIssue[]): BadRequestError {

@@ -14,7 +14,7 @@ import { spreadRefusal } from "../../util/spread.js";
 /** One of several values of a key that were written concurrently. */
 export interface Sibling {
   readonly contentType: string;
-  /** The value: parsed for application/json, with a BigInt for a long integer; a string for text/*; otherwise a Uint8Array. */
+  /** The value: parsed for application/json, with a BigInt for an unsafe integer; a string for text/*; otherwise a Uint8Array. */
   readonly value: unknown;
 }
 
@@ -44,7 +44,7 @@ export async function mergeWith(
   key: MergedKey,
 ): Promise<Content | string> {
   const siblings = siblingsOf(contents);
-  const fractions = new LongFractions(false);
+  const fractions = new LongFractions(true);
   for (const [index, { contentType, value }] of siblings.entries()) {
     const isParsed = essenceOf(contentType) === JSON_TYPE && !(value instanceof Uint8Array);
     if (isParsed) fractions.onRead(asBuffer((contents[index] as Content).value).toString("utf8"), value);

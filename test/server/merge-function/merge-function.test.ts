@@ -94,9 +94,19 @@ test("a merge keeps the digits of numbers, and fails if they are not certain or 
   opened.close();
 });
 
+test("a merge function gets each unsafe integer as a BigInt, and its unsafe numbers stay numbers", async () => {
+  const opened = await open(
+    "types.js",
+    "export default ([{ value }]) => [...value, ...value.map((each) => typeof each)]",
+  );
+  const sibling = { contentType: "application/json", value: utf8("[1000000000000000000,1e18]") };
+  assert.equal(textOf(await opened.merge([sibling, sibling])), '[1000000000000000000,1e+18,"bigint","number"]');
+  opened.close();
+});
+
 test("large siblings with long fractions keep their digits within the default memory", async () => {
   const opened = await open("first.js", "export default ([{ value }]) => value");
-  const series = (start: number) => Array.from({ length: 50_000 }, (_, at) => (start + at / 70_001).toPrecision(17));
+  const series = (start: number) => Array.from({ length: 45_000 }, (_, at) => (start + at / 70_001).toPrecision(19));
   const texts = [20, 21, 22].map((start) => `[${series(start).filter((digits) => !digits.endsWith("0"))}]`);
   const merged = await opened.merge(texts.map((text) => ({ contentType: "application/json", value: utf8(text) })));
   assert.ok(textOf(merged) === texts[0], opened.warnings.join());
