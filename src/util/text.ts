@@ -71,7 +71,7 @@ export function nearestName(name: string, candidates: readonly string[]): string
 }
 
 /** The number of letters to insert, delete, replace or swap with their neighbour (optimal string alignment). */
-export function editDistance(from: string, to: string): number {
+function editDistance(from: string, to: string): number {
   let beforeLast: number[] = [];
   let last = Array.from({ length: to.length + 1 }, (_, column) => column);
   for (let row = 1; row <= from.length; row++) {

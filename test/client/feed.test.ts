@@ -150,7 +150,7 @@ test("a feed begins in a bucket that has data, selects by prefix, and tells when
   await assert.rejects(allChanges(bucket, { after, reset: false }), { code: "cursor-expired" });
   assert.deepEqual(briefly(await allChanges(bucket, { after, prefix: "eu:" })), ["reset", "put eu:2 2"]);
   await assert.rejects(allChanges(bucket, { after: "no cursor" }), { code: "bad-request" });
-  await assert.rejects(allChanges(bucket, { since: "now" } as object), /did you mean after\?/);
+  await assert.rejects(allChanges(bucket, { since: "now" } as object), /"since"; it takes .* after/);
 });
 
 test("a cursor serves a narrower selection, and expires for a wider one", async () => {

@@ -1,5 +1,7 @@
 /** Values: what is put comes back as it was, or is refused with its place. */
+
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { PassThrough, Readable, Writable } from "node:stream";
 import { test } from "node:test";
 import { runInNewContext } from "node:vm";
@@ -130,5 +132,15 @@ test("every string and every list of bytes is kept or refused", async () => {
       kept(bytes);
       kept([text]);
     }),
+  );
+});
+
+test("the client loads without a global TextDecoder, as under jsdom", () => {
+  const client = new URL("../../src/client/client.js", import.meta.url);
+  // Node.js itself needs the global when it loads node:http.
+  const program = `await import("node:http"); delete globalThis.TextDecoder; console.log(typeof (await import("${client}")).MurmurClient)`;
+  assert.equal(
+    execFileSync(process.execPath, ["--input-type=module", "-e", program], { encoding: "utf8" }),
+    "function\n",
   );
 });

@@ -36,7 +36,7 @@ import type {
 import { type ChangeExpiry, expiryOfChange } from "../values/expiry.js";
 import { described } from "../values/json.js";
 import { asText } from "../values/temporal.js";
-import { checkedAmount } from "../values/values.js";
+import { checkedAmount, isCount } from "../values/values.js";
 import { batchOf } from "./batch.js";
 
 /** A counter, with the expiry of the increments that are added up. */
@@ -61,7 +61,7 @@ abstract class Sum extends ExactSum {
   onResult(result: BatchWriteResult, isMinimal: boolean): void {
     if (!result.ok) this.onFailed(result.error);
     else if (isMinimal) this.onCounted({ context: result.context } as ChangeResult<number>);
-    else if (typeof result.value !== "number") this.onFailed(new MurmurError(UNREADABLE));
+    else if (!isCount(result.value)) this.onFailed(new MurmurError(UNREADABLE));
     else this.onCounted({ value: result.value, context: result.context });
   }
 
