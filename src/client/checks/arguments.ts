@@ -176,7 +176,11 @@ export function idempotencyOptionOf(
  * because each listener is removed at the end of its call. So the warning is turned off.
  */
 export function listenForAbort(signal: Abort | undefined, onAbort: () => void): void {
-  if (signal instanceof EventTarget) setMaxListeners(0, signal);
+  try {
+    if (signal instanceof EventTarget) setMaxListeners(0, signal);
+  } catch {
+    // Under jsdom, the global EventTarget is not that of Node.js, and never warns.
+  }
   signal?.addEventListener("abort", onAbort);
 }
 
