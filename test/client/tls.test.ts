@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import nodeTls, { type TLSSocket } from "node:tls";
 import { ConnectionError, MurmurClient } from "../../src/client/client.js";
+import { FOLLOW_MS } from "../../src/client/cluster/shared-coordinator.js";
 import { Pool } from "../../src/client/connection/pool.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import { makeAuthority, makeCertificate } from "../certificates.js";
@@ -29,9 +30,11 @@ after(async () => {
 });
 
 test("it reaches all nodes over https, also those that it learns, and keeps its connections", async () => {
-  const db = new SimWorld().client({ nodes: cluster.urls.slice(1), ca });
+  const world = new SimWorld();
+  const db = world.client({ nodes: cluster.urls.slice(1), ca });
   const users = db.bucket("users");
   await users.put("ada", 1);
+  world.pass(FOLLOW_MS);
   const first = cluster.node("n1");
   for (const deadline = new Deadline(); first.asked.length < 5; deadline.check())
     assert.equal((await users.get("ada")).value, 1);

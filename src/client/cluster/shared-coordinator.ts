@@ -17,11 +17,11 @@ export const PENDING_BATCHES_MAX = 4;
 /** The nodes take turns, so that all get the same load, however few clients there are and whichever node was down. */
 export const TURN_MS = 1000;
 /** A write after such a pause has none to share with. So the writes of many quiet clients still meet at one replica. */
-export const PAUSE_MS = 100;
+const PAUSE_MS = 100;
 /** Reads share a coordinator from when so many requests are pending, and until there has been a pause in that. */
-export const BUSY_PENDING_MIN = 8;
+const BUSY_PENDING_MIN = 8;
 /** A key is hot if it was among so many last writes. */
-export const HOT_WRITES = 32;
+const HOT_WRITES = 32;
 /** The reads of a key follow its write for this time, in which the other replicas normally get it too. */
 export const FOLLOW_MS = 1000;
 const SLOTS = 4096;

@@ -24,7 +24,7 @@ function modelOf(writes: readonly Write[]): Entries {
   };
 }
 
-test("a table with an overlay reads like one that has the writes", () => {
+test("a table with an overlay reads like one that has the writes", async () => {
   const key = fc.uint8Array({ maxLength: 2, max: 3 });
   const value = fc.option(fc.uint8Array({ maxLength: 4 }), { nil: undefined, freq: 3 });
   const writes = fc.array(fc.record({ key, value }), { maxLength: 30, size: "max" });
@@ -36,5 +36,5 @@ test("a table with an overlay reads like one that has the writes", () => {
     assert.deepEqual(overlay.scan(...scanned), expected.scan(...scanned));
     assert.deepEqual(overlay.get(scanned[0]), expected.get(scanned[0]));
   });
-  return fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });

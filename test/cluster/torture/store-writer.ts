@@ -1,13 +1,13 @@
 /**
  * Goes on with the history of a store until it is killed, and prints the number of each acknowledged batch.
  *
- *     crash-child.js <dir> <durability> <boot id> <file for the notes of syncs>
+ *     store-writer.js <dir> <durability> <boot id> <file for the notes of syncs>
  */
-import type { Durability } from "../../../../src/core/config/cluster.js";
-import { openStorage } from "../../../../src/machine/storage/storage.js";
-import { noteSyncs } from "../../../cluster/torture/synced.js";
-import { TIGHT_LIMITS } from "../storage-real.js";
-import { batchAt, lastNumberIn } from "./history.js";
+import type { Durability } from "../../../src/core/config/cluster.js";
+import { openStorage } from "../../../src/machine/storage/storage.js";
+import { TIGHT_LIMITS } from "../../machine/storage/storage-real.js";
+import { batchAt, lastNumberIn } from "./store-history.js";
+import { noteSyncs } from "./synced.js";
 
 const WRITERS = 4;
 const [dir, durability, bootId, noteFile] = process.argv.slice(2) as [string, Durability, string, string];

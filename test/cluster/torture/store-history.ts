@@ -1,7 +1,7 @@
 /** A numbered history of batches. Its last number tells what a store must have, so a missing batch shows anywhere. */
 import assert from "node:assert/strict";
-import type { Write } from "../../../../src/core/ports.js";
-import { ownKey } from "../../../../src/core/replica/storage-keys.js";
+import type { Write } from "../../../src/core/ports.js";
+import { ownKey } from "../../../src/core/replica/storage-keys.js";
 
 const KEYS = 101;
 const LAST = ownKey("last");
