@@ -20,11 +20,19 @@ const REASONS: Readonly<Record<AgreementStatus, string>> = {
   "disk-full": "has a full disk",
   damaged: "has a damaged record of this key",
   malformed: "does not understand the message",
+  "in-doubt": "has failed while it stored the change",
 };
 
 export function reasonOf(response: AgreementResponse | undefined, reply: AgreementReply | Refused | undefined): string {
   if (response !== undefined) return REASONS[response.status];
   return reply?.kind === "refused" ? refusalText(reply) : "did not answer";
+}
+
+/** Whether the reply to an accept with a base shows that the replica has not stored the state, and never will. */
+export function isFinalRefusal(reply: AgreementReply | Refused | undefined): boolean {
+  if (reply?.kind !== "agreement-reply") return reply !== undefined;
+  const status = reply.responses[0]?.status;
+  return status !== undefined && status !== "ok" && status !== "in-doubt";
 }
 
 /**

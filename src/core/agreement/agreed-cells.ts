@@ -41,7 +41,7 @@ const RUNNING_BYTES_MAX = 8 * 1024 * 1024;
 const STOPPING = "this node is stopping";
 
 export interface AgreedCellsDeps extends ProposalDeps, Pick<CoordinatorDeps, "storedBytesOf" | "whyOutdated"> {
-  readonly lastProposers: Pick<LastProposers, "isOutbid">;
+  readonly lastProposers: Pick<LastProposers, "isOutbid" | "busyRivalOf">;
   /** Runs a step later in this turn; see turn.ts. */
   readonly later: (callback: () => void) => void;
 }

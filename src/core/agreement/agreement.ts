@@ -37,6 +37,7 @@ import { hasWaitingChange, type Lock, type Slot } from "../crdt/agreement/slot.j
 import { highestTimeUs, isEmptyContext, lastStampOf } from "../crdt/causal-context.js";
 import type { Expiry } from "../crdt/operation.js";
 import { compareStamps, type Stamp } from "../crdt/stamp.js";
+import { isSlowLink } from "../jobs/distance.js";
 import type { NodeId } from "../ports.js";
 import type { CachedValue } from "../replica/packed/collection-cache.js";
 import { bucketIn } from "../replica/storage-keys.js";
@@ -49,6 +50,7 @@ import type { AgreedDeps, NodeAgreement } from "./agreed-deps.js";
 import { REFUSAL_DETAILS, unmetText } from "./agreed-rules.js";
 import { ForwardedProposal, type ProposalEnd, READING, withConnectedReplicas } from "./forwarded-proposal.js";
 import { readOf, withKnownValue } from "./known-value.js";
+import type { Purpose } from "./last-proposers.js";
 import { acceptorsOf, latestOf } from "./proposer.js";
 import { idFromVersion } from "./restamp.js";
 import { touchRefusal } from "./touch.js";
@@ -367,8 +369,10 @@ class AgreedWrite {
     this.deps.hybridClock.tick(aboveUs, (version) => {
       if (version === undefined)
         return this.fail("disk-full", "this node cannot give the write a timestamp, because its disk is full");
-      if (this.needsId) this.wanted = { ...this.wanted, id: idFromVersion(version) };
-      const order = { wanted: this.wanted, version, level: this.request.level, timeoutMs: this.time.remainingMs };
+      const purpose: Purpose = this.request.id !== undefined || this.hasFarReplicas ? "write" : "write-without-id";
+      if (this.needsId(purpose)) this.wanted = { ...this.wanted, id: idFromVersion(version) };
+      const { wanted, request, time } = this;
+      const order = { wanted, version, level: request.level, timeoutMs: time.remainingMs, purpose };
       new ForwardedProposal(this.deps, this.place, order, (end, calls) => {
         if ("failure" in end) this.done({ ok: false, failure: end.failure });
         else if (end.status === "locked" && end.state?.slot !== undefined) this.waitFor(end.state.slot, version);
@@ -379,12 +383,23 @@ class AgreedWrite {
   }
 
   /**
-   * Without an id, a write that a second proposer outbids may never learn its outcome. A plain delete gets none, because
-   * with one it would leave a tombstone for each key that does not exist.
+   * Whether it pays to give a write an id, so that any replica can propose it. An id takes room in each state of the key for
+   * a while, which costs more than the way to a first replica that is near.
    */
-  private get needsId(): boolean {
+  private get hasFarReplicas(): boolean {
+    const { clusterVersion, roundTripMsTo } = this.deps;
+    return this.place.replicas.some(({ node }) => isSlowLink(roundTripMsTo(node))) && clusterVersion.has(13);
+  }
+
+  /**
+   * Without an id, a write that a second proposer outbids may never learn its outcome. Where rivals are rare, a plain
+   * delete gets none, because with one it would leave a tombstone for each key that does not exist.
+   */
+  private needsId(purpose: Purpose): boolean {
     const { id, op, condition } = this.wanted;
-    if (id !== undefined || (op?.kind === "delete" && condition.kind === "always")) return false;
+    if (id !== undefined) return false;
+    if (purpose === "write") return true;
+    if (op?.kind === "delete" && condition.kind === "always") return false;
     const { agreement, replicaLag } = this.deps;
     // Coordinators do not all notice a lag at the same moment.
     const first = this.place.replicas[0]?.node;

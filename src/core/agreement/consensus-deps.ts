@@ -17,5 +17,6 @@ export function consensusDepsOf(core: DynamoCore, agreement: NodeAgreement): Con
   const { single } = core.coordinators;
   const { call, topologyVersionOf: stepOf } = new RoundBatcher(single);
   const idPages = new IdPages(single);
-  return { ...single, agreement, idPages, call, topologyVersionOf: stepOf, responseTimes: new ResponseTimes() };
+  const responseTimes = new ResponseTimes(single.roundTripMsTo);
+  return { ...single, agreement, idPages, call, topologyVersionOf: stepOf, responseTimes };
 }

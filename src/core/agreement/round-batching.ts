@@ -90,7 +90,7 @@ export class RoundBatcher {
     const request: Prepare | Accept =
       first.request.kind === "prepare"
         ? { kind: "prepare", records: cells as PreparedRecord[] }
-        : { kind: "accept", proposals: cells as Proposal[] };
+        : { kind: "accept", proposals: cells as Proposal[], bases: basesOf(items) };
     // Each round watches its own deadline.
     const timeoutMs = items.reduce((longestMs, item) => Math.max(longestMs, item.timeoutMs), 0);
     call<"prepare" | "accept">(to, request, timeoutMs, (reply) => {
@@ -111,6 +111,11 @@ export class RoundBatcher {
 
 function cellOf({ request }: Item): PreparedRecord | Proposal {
   return (request.kind === "prepare" ? request.records[0] : request.proposals[0]) as PreparedRecord | Proposal;
+}
+
+function basesOf(items: readonly Item[]): Accept["bases"] {
+  const bases = items.map(({ request }) => (request as Accept).bases?.[0]);
+  return bases.some((base) => base !== undefined) ? bases : undefined;
 }
 
 function ignore(): void {}

@@ -2,6 +2,7 @@
  * The wiring of agreed buckets: the proposer of their cells, transactions, and the background work of both.
  */
 
+import type { CoordinatorDeps } from "../coordinator/deps.js";
 import type { DynamoCore, NodeBasics } from "../dynamo-core.js";
 import { AgreedCells } from "./agreed-cells.js";
 import type { NodeAgreement } from "./agreed-deps.js";
@@ -36,10 +37,13 @@ export interface AgreementDeps extends Pick<NodeAgreement, "lastProposers" | "ba
 }
 
 /** This is made before the coordinators, which carry it, and all the rest of agreement after them. */
-export function nodeAgreementOf({ self, ring, isAlive, world, config }: NodeBasics): NodeAgreement {
+export function nodeAgreementOf(
+  { self, ring, isAlive, world, config }: NodeBasics,
+  peers: Pick<CoordinatorDeps, "roundTripMsTo" | "clusterVersion">,
+): NodeAgreement {
   return {
     ...AGREEMENT,
-    lastProposers: new LastProposers({ self, ring, isAlive, clock: world.clock }),
+    lastProposers: new LastProposers({ self, ring, isAlive, clock: world.clock, ...peers }),
     backupHold: new BackupHold(world.clock, config.archive !== undefined),
     completing: new Set(),
     firstKeyLooks: new FirstKeyLooks(),

@@ -30,12 +30,17 @@ export class AtMostOnce {
 
   /** Puts a request into an envelope, if it needs one. */
   enclose(to: NodeId, request: Request): Message {
-    if (request.kind !== "update" && request.kind !== "propose") return request;
+    if (request.kind === "update") return { kind: "once", serial: this.nextSerial(to), request };
+    if (request.kind === "propose") return { ...request, serial: this.nextSerial(to) };
+    if (request.kind !== "accept" || request.bases === undefined) return request;
+    return { kind: "accept", proposals: request.proposals, bases: request.bases, serial: this.nextSerial(to) };
+  }
+
+  private nextSerial(to: NodeId): Serial {
     this.sender ??= u64(this.random);
     const number = (this.lastNumbers.get(to) ?? 0) + 1;
     this.lastNumbers.set(to, number);
-    const serial = { sender: this.sender, number };
-    return request.kind === "propose" ? { ...request, serial } : { kind: "once", serial, request };
+    return { sender: this.sender, number };
   }
 
   /**
@@ -43,7 +48,8 @@ export class AtMostOnce {
    */
   open(from: NodeId, message: Message): Exclude<Message, Once> | undefined {
     if (message.kind === "update") throw new MalformedBytes("an update without a sequence number");
-    if (message.kind === "propose") return this.isFirst(from, message.serial as Serial) ? message : undefined;
+    if (message.kind === "propose" || message.kind === "accept")
+      return message.serial === undefined || this.isFirst(from, message.serial) ? message : undefined;
     if (message.kind !== "once") return message;
     return this.isFirst(from, message.serial) ? message.request : undefined;
   }

@@ -69,12 +69,15 @@ beforeEach(() => {
     entryAges: { isClockOff: false, nowUs: () => 0 },
     self: "n1",
     isAlive: () => true,
-    lastProposers: { isOutbid: () => false },
+    lastProposers: { isOutbid: () => false, busyRivalOf: () => undefined },
     isConnected: () => true,
     ring: { topologyVersion: 1, topology, partitions: 1, writeReplicaSetsOf: () => [OWNERS] },
     topologyVersionOf: () => 1,
-    replicaLag: { proposersInOrder: (nodes: string[]) => nodes },
-    responseTimes: new ResponseTimes(),
+    replicaLag: { proposersInOrder: (nodes: string[]) => nodes, lags: () => false, isSuspect: () => false },
+    // These tests give the responses of separate rounds. combined-round.test.ts has the others.
+    clusterVersion: { has: () => false },
+    roundTripMsTo: () => 0,
+    responseTimes: new ResponseTimes(() => 0),
     later,
   };
   cells = new AgreedCells({ ...deps, idPages: new IdPages(deps) });

@@ -102,9 +102,9 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: ACCEPTOR,
-        find: "this.commit([this.write(storageKey, { promised, state, accepted })], onDurable, onResponse);",
+        find: "this.commit([this.write(storageKey, { promised, state, accepted })], onDurable, onStored);",
         replace:
-          "this.commit([this.write(storageKey, { promised, state, accepted }), { key: storageKey, value: encodeRecord(storageKey, state) }], onDurable, onResponse);",
+          "this.commit([this.write(storageKey, { promised, state, accepted }), { key: storageKey, value: encodeRecord(storageKey, state) }], onDurable, onStored);",
       },
     ],
   },
@@ -218,7 +218,7 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     defect: "a write that was sent with a new version is reported as not made",
     walk: "agreement",
     killedBy: ["core/agreement/agreed-cells.test", "sent with a new version"],
-    edits: [{ file: PROPOSAL, find: "request.id !== undefined || ", replace: "" }],
+    edits: [{ file: PROPOSAL, find: "return request.id !== undefined || ", replace: "return " }],
   },
   {
     name: "write-without-id-starves",

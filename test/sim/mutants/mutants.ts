@@ -6,6 +6,7 @@ import { BACKUP_EXPORT_MUTANTS } from "./backup-export-mutants.js";
 import { CALL_MUTANTS } from "./call-mutants.js";
 import { CLEAR_MUTANTS } from "./clear-mutants.js";
 import { COLLECTION_MUTANTS } from "./collection-mutants.js";
+import { COMBINED_ROUND_MUTANTS } from "./combined-round-mutants.js";
 import { CONVERSION_MUTANTS } from "./conversion-mutants.js";
 import { ASK_MUTANTS, DATACENTER_MUTANTS, READ_MUTANTS, WRITE_MUTANTS } from "./coordinator-mutants.js";
 import { DEAD_VALUE_MUTANTS } from "./dead-value-mutants.js";
@@ -70,6 +71,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...UNTORN_READ_MUTANTS,
   ...TICKET_MUTANTS,
   ...PROPOSER_MUTANTS,
+  ...COMBINED_ROUND_MUTANTS,
   ...ITEM_MUTANTS,
   ...VALIDATION_MUTANTS,
   ...AGREEMENT_MUTANTS,

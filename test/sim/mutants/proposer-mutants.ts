@@ -16,8 +16,8 @@ export const PROPOSER_MUTANTS: readonly DirectedMutant[] = [
     edits: [
       {
         file: CHOICE,
-        find: "const chosen = this.choose(storageKey, isSingleWrite, takeover);",
-        replace: "const chosen = this.choose(storageKey, isSingleWrite, takeover); if (chosen) return [chosen];",
+        find: "const chosen = this.choose(storageKey, replicas[0], purpose);",
+        replace: "const chosen = this.choose(storageKey, replicas[0], purpose); if (chosen) return [chosen];",
       },
     ],
   },
@@ -34,28 +34,29 @@ export const PROPOSER_MUTANTS: readonly DirectedMutant[] = [
     edits: [
       {
         file: "core/agreement/forwarded-proposal.js",
-        find: "this.candidates = ",
-        replace: "this.candidates = order.wanted === READING ? place.replicas.map(({ node }) => node) : ",
+        find: "candidatesFor(deps, place, order);",
+        replace:
+          "order.wanted === READING ? place.replicas.map(({ node }) => node) : candidatesFor(deps, place, order);",
       },
     ],
   },
   {
     name: "writes-follow-for-ever",
     defect: "single writes of a busy key never return to its first replica",
-    killedBy: [FOLLOWING, "for three seconds"],
-    edits: [{ file: CHOICE, find: "isSingleWrite && !doWritesFollow", replace: "false" }],
+    killedBy: [FOLLOWING, "takes it back"],
+    edits: [{ file: CHOICE, find: 'purpose !== "transaction" && ', replace: "false && " }],
   },
   {
     name: "keeper-takes-nothing-over",
     defect: "the keeper forwards the steps of contended keys",
     killedBy: [FOLLOWING, "the keeper takes"],
-    edits: [{ file: CHOICE, find: 'takeover === "unlocked"', replace: "false" }],
+    edits: [{ file: CHOICE, find: "!clusterVersion.has(13)", replace: "true" }],
   },
   {
     name: "outbid-writes-lack-ids",
     defect: "a takeover leaves the outcome of a single write unknown",
     killedBy: [FOLLOWING, "between its two rounds"],
-    edits: [{ file: "core/agreement/agreement.js", find: "if (this.needsId)", replace: "if (false)" }],
+    edits: [{ file: "core/agreement/agreement.js", find: "if (this.needsId(purpose))", replace: "if (false)" }],
   },
   {
     name: "proposer-never-gives-way",

@@ -137,7 +137,7 @@ class Walk {
       // Just now only a majority knows the state.
       if (this.isRough && happens(this.random, 0.1)) this.later(() => this.upset());
     }
-    const mayRepeat = request.kind !== "propose";
+    const mayRepeat = request.kind !== "propose" && (request.kind !== "accept" || request.bases === undefined);
     let hasResponse = false;
     const onResponse = (reply: Reply) => {
       if (hasResponse || !from.isRunning) return;

@@ -152,7 +152,8 @@ class TransactionWalk implements WalkHost {
     else this.travel(arrive);
     this.clock.after(timeoutMs, () => respond(undefined));
     const repeatRate = request.kind !== "propose" ? this.mishapRate : request.step && 4 * this.mishapRate;
-    if (happens(this.random, repeatRate ?? 0)) this.clock.after(this.lateMs(), arrive);
+    const isAtMostOnce = request.kind === "accept" && request.bases !== undefined;
+    if (!isAtMostOnce && happens(this.random, repeatRate ?? 0)) this.clock.after(this.lateMs(), arrive);
     if (request.kind === "accept" && happens(this.random, this.crashRate))
       this.after(from, fraction(this.random), () => this.crash(from));
     return () => {};

@@ -29,7 +29,7 @@ export interface TicketPeers {
   readonly isConnected: (node: NodeId) => boolean;
 }
 
-type TicketDeps = Pick<CoordinatorDeps, "self" | "clock" | "later" | "isAlive" | "replicaLag">;
+type TicketDeps = Pick<CoordinatorDeps, "self" | "clock" | "later" | "isAlive" | "replicaLag" | "roundTripMsTo">;
 
 export class Tickets {
   private readonly queue: TicketQueue;
@@ -67,6 +67,11 @@ export class Tickets {
 
   noteDuration(durationMs: number): void {
     this.usualMs += (durationMs - this.usualMs) * (this.usualMs === 0 ? 1 : LATEST_SHARE);
+  }
+
+  /** The round trip to the farthest of these nodes. */
+  farthestMsOf(nodes: readonly NodeId[]): number {
+    return Math.max(0, ...nodes.map((node) => this.deps.roundTripMsTo(node)));
   }
 
   noteContended(names: readonly string[]): void {

@@ -54,7 +54,7 @@ export class ReadTogether {
     private readonly time: RequestTime,
     private readonly allowance?: Allowance,
   ) {
-    this.patienceMs = patienceFor(keys.length);
+    this.patienceMs = patienceFor(deps, keys);
   }
 
   /** `done` is called exactly once. */

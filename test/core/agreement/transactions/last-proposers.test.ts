@@ -34,7 +34,11 @@ class Scene extends TransactionCluster {
   }
 
   callOn(keys: readonly string[]) {
-    return { writes: keys.map((key) => putOf(key, "1")), id: changeIdOf(`${this.serial++}`, { kind: "delete" }) };
+    return { writes: keys.map((key) => putOf(key, "1")), id: this.newId(), isFirst: true };
+  }
+
+  newId() {
+    return changeIdOf(`${this.serial++}`, { kind: "delete" });
   }
 
   /** How many proposals a successful request forwards to other nodes, and how many promises it asks of them. */
@@ -62,23 +66,55 @@ function costIn(cluster: TransactionCluster, run: () => void) {
   return cost;
 }
 
-test("a coordinator proposes for idle keys itself, and others follow it while it keeps its promises", () => {
+test("a coordinator proposes for idle keys itself, with an idempotency key or without", () => {
   const scene = new Scene();
   const keys = scene.newKeys(10);
-  assert.deepEqual(scene.commit("n2", keys), { forwarded: 0, prepares: 4 });
-  assert.deepEqual(scene.commit("n1", keys), { forwarded: 20, prepares: 0 });
-  scene.run(31_000);
-  assert.deepEqual(scene.commit("n3", keys), { forwarded: 0, prepares: 4 });
+  for (const at of ["n2", "n1", "n3"]) assert.deepEqual(scene.commit(at, keys), { forwarded: 0, prepares: 0 });
+  const { writes } = scene.callOn(keys);
+  assert.deepEqual(
+    scene.costOf(() => scene.transact("n2", { writes })),
+    { forwarded: 0, prepares: 0 },
+  );
 });
 
-test("single writes follow a transaction for three seconds, and then return to the first replica", () => {
+test("a key with a slot stays with its proposer", () => {
   const scene = new Scene();
   const keys = scene.newKeys(2);
-  const put = () => scene.costOf(() => scene.put("n1", keys[0], "2"));
-  scene.commit("n2", keys);
-  assert.deepEqual(put(), { forwarded: 1, prepares: 0 });
-  scene.run(3000);
-  assert.deepEqual(put(), { forwarded: 0, prepares: 2 });
+  scene.network.distanceMs = () => 10;
+  scene.begin("n2", scene.callOn(keys));
+  scene.run(15);
+  const locked = scene.states().find(({ slot }) => slot?.kind === "lock")?.key as string;
+  assert.ok(scene.costOf(() => scene.put("n3", locked, "2", { id: scene.newId() })).forwarded > 0);
+});
+
+test("others follow the proposer of a busy key, until its first replica takes it back", () => {
+  const scene = new Scene();
+  const [key] = scene.newKeys(1);
+  const forwardedBy = (at: string) => scene.costOf(() => scene.put(at, key, "2", { id: scene.newId() })).forwarded;
+  assert.deepEqual(["n2", "n2", "n3", "n1", "n2"].map(forwardedBy), [0, 0, 1, 0, 1]);
+  scene.run(1000);
+  assert.equal(forwardedBy("n3"), 0);
+});
+
+test("within a datacenter, a write without an idempotency key goes to the first replica, and gets none", () => {
+  const scene = new Scene();
+  const [key] = scene.newKeys(1);
+  assert.deepEqual(
+    scene.costOf(() => scene.put("n2", key, "2")),
+    { forwarded: 1, prepares: 0 },
+  );
+  assert.ok(scene.states().every(({ known }) => known.count === 0));
+});
+
+test("the validation of a check outbids nobody", () => {
+  const scene = new Scene();
+  const [checked, ...keys] = scene.newKeys(3);
+  scene.put("n1", checked, "1");
+  const checks = [{ ...keyOf(checked), condition: { kind: "present" } } as const];
+  assert.deepEqual(
+    scene.costOf(() => scene.transact("n2", { ...scene.callOn(keys), checks })),
+    { forwarded: 0, prepares: 0 },
+  );
 });
 
 test("a read that has to ask the proposer leaves it its ballot", () => {
@@ -94,17 +130,14 @@ test("a read that has to ask the proposer leaves it its ballot", () => {
   );
 });
 
-test("without an idempotency key, the first replica proposes", () => {
-  const scene = new Scene();
-  const { writes } = scene.callOn(scene.newKeys(2));
-  assert.equal(scene.costOf(() => scene.transact("n2", { writes })).forwarded, 4);
-});
-
 test("a proposer that has died is not followed", () => {
   const scene = new Scene();
   const keys = scene.newKeys(2);
-  scene.commit("n2", keys);
+  scene.network.distanceMs = () => 10;
+  scene.begin("n2", scene.callOn(keys));
+  scene.run(15);
   scene.crash("n2");
+  scene.run(3000);
   scene.commit("n3", keys);
   assert.deepEqual(scene.commit("n1", keys), { forwarded: 0, prepares: 0 });
 });
@@ -114,13 +147,13 @@ test("a late message with a lower ballot, or a malformed one, does not change wh
   const keys = scene.newKeys(2);
   const storageKey = scene.storageKeyOf(keys[0]);
   const { lastProposers } = scene.partsOf("n1").agreement;
-  scene.commit("n2", keys);
+  for (let count = 0; count < 2; count++) scene.put("n2", keys[0], "1", { id: scene.newId() });
   lastProposers.observe("n3", { kind: "prepare", records: [{ storageKey, ballot: { timeUs: 1, actor: 1n } }] });
   lastProposers.observe("n3", {
     kind: "accept",
     proposals: [{ storageKey, state: Uint8Array.of(8, 16), next: undefined }],
   });
-  assert.equal(scene.commit("n1", keys).prepares, 0);
+  assert.equal(lastProposers.busyProposerOf(storageKey), "n2");
 });
 
 test("transactions and writes without an idempotency key that race for idle keys all learn their outcome", () => {
@@ -162,7 +195,7 @@ test("a coordinator gives way to a first replica that keeps outbidding it", () =
   scene.commit("n2", keys);
 });
 
-test("the keeper takes contended keys over, so the transactions that it coordinates forward nothing", () => {
+test("transactions on contended keys that the keeper coordinates forward nothing", () => {
   const contention = new Contention(1);
   const { cluster } = contention;
   const deps = cluster.partsOf("n1").coordinators.single;

@@ -62,7 +62,12 @@ for (const value of [VALUE, undefined]) {
     const cluster = clusterOf();
     const hasRecord = (state: Uint8Array | undefined) =>
       state !== undefined && agreed.decode(state)?.slot?.kind === "record";
-    const heal = cluster.lose((message) => message.kind === "accept" && hasRecord(message.proposals[0]?.state));
+    let accepts = 0;
+    const heal = cluster.lose((message) => {
+      const isDecision = message.kind === "accept" && hasRecord(message.proposals[0]?.state);
+      // The proposer would vote too if it heard of the first vote.
+      return isDecision ? ++accepts > 1 : accepts > 0 && message.kind === "agreement-reply";
+    });
     const outcome = cluster.transact("n4", { writes, timeoutMs: 150 });
     assert.ok(!outcome.ok && outcome.failure.mayHaveApplied);
     const acceptedAt = (node: string) => cluster.disk(node).scan(ALL_AGREEMENTS.from, ALL_AGREEMENTS.to, 10, 10_000);

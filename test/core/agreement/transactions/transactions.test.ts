@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { IdPages } from "../../../../src/core/agreement/id-pages.js";
 import { changeIdOf } from "../../../../src/core/coordinator/update.js";
-import { agreed, NO_VERSION } from "../../../../src/core/crdt/agreement/agreed.js";
+import { agreed, concernsTransaction, NO_VERSION } from "../../../../src/core/crdt/agreement/agreed.js";
 import { EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
 import { hasNote } from "../../../../src/core/replica/store-notes.js";
 import { keyOf, kindOf, putOf, QUORUM, TransactionCluster } from "./transaction-cluster.js";
@@ -169,8 +169,10 @@ test("a store notes its first transaction, also one that reaches it by a sync", 
   cluster.put("n1", "untouched", "2");
   cluster.startAll(10_000);
   assert.ok(hasHad("n3"));
-  const flags = cluster.states().flatMap((state) => (state.key === "untouched" ? agreed.encode(state)[1] : []));
-  assert.deepEqual(flags, [0, 0, 0]);
+  const flags = cluster
+    .states()
+    .flatMap((state) => (state.key === "untouched" ? concernsTransaction(agreed.encode(state), 0) : []));
+  assert.deepEqual(flags, [false, false, false]);
 });
 
 test("a busy key keeps few names beside its value, and still recognizes its first call", () => {
