@@ -156,7 +156,7 @@ test("a replica handles only the first copy of an accept with a base, so that it
 
 /** Whether a write that cannot succeed is reported as one that may have been applied. */
 function mayHaveApplied(cluster: BusyCluster): boolean {
-  const outcome = cluster.put(cluster.owners[0], HOT, "1", { timeoutMs: 500 });
+  const outcome = cluster.put(cluster.owners[0], HOT, "1", { timeoutMs: 1000 });
   assert.ok(!outcome.ok);
   return outcome.failure.mayHaveApplied;
 }
@@ -187,11 +187,9 @@ test("a late refusal does not make a write count as not applied that a later rou
   const cluster = withStaleReplica();
   const [stale, , far] = cluster.owners;
   cluster.network.distanceMs = (from, to) => (from === far || to === far ? 50 : 0);
-  let isSentAgain = false;
-  cluster.lose((message) => {
-    isSentAgain ||= message.kind === "accept" && !isCombined(message);
-    const isRefusal = message.kind === "agreement-reply" && message.responses[0]?.status === "behind";
-    return isSentAgain && !isRefusal && (message.kind === "accept" || message.kind === "agreement-reply");
+  cluster.lose((message) => message.kind === "accept" && !isCombined(message));
+  cluster.clock.after(30, () => {
+    for (const node of cluster.owners.slice(1)) refuseAt(cluster, node, "not-member");
   });
   assert.equal(mayHaveApplied(cluster), true);
   const own = cluster.states().find(({ node }) => node === stale);
@@ -256,15 +254,16 @@ test("a popular key keeps one proposer", () => {
 });
 
 test("a far first replica leaves its request to the proposer of a popular key, also for a coordinator that is no replica", () => {
-  const cluster = new BusyCluster({ nodes: 4, spares: 1 });
-  const [far, near] = cluster.owners;
-  cluster.network.distanceMs = (from, to) => (from === far || to === far ? 50 : 0);
-  cluster.run(70_000);
+  const place = (index: number) => ({ datacenter: `dc${index}`, rack: "r" });
+  const cluster = new BusyCluster({ nodes: 4, spares: 1, place, replication: { dc0: 1, dc1: 1, dc2: 1 } });
+  const [far, near, third] = cluster.owners;
+  // The far replica gives way at the first refusal, when the third one may still accept its state.
+  cluster.network.distanceMs = (...ends) => (ends.includes(far) ? (ends.includes(third) ? 80 : 50) : 0);
+  cluster.run(6000);
   let serial = 0;
   const put = (): void =>
     cluster.member(near).write({ ...putOf(HOT, "1"), ...QUORUM, context: EMPTY_CONTEXT, id: idOf(serial++) }, put);
-  put();
-  cluster.run(200);
+  cluster.clock.after(10, put);
   assert.equal(kindOf(cluster.put("n4", HOT, "2", { ...ABSENT, id: idOf(-1) })), "unmet");
   assert.equal(kindOf(cluster.put("n4", HOT, "2", { id: idOf(-2) })), "ok");
 });

@@ -49,13 +49,13 @@ export const PROPOSER_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "keeper-takes-nothing-over",
     defect: "the keeper forwards the steps of contended keys",
-    killedBy: [FOLLOWING, "the keeper takes"],
+    killedBy: [FOLLOWING, "the keeper coordinates"],
     edits: [{ file: CHOICE, find: "!clusterVersion.has(13)", replace: "true" }],
   },
   {
     name: "outbid-writes-lack-ids",
     defect: "a takeover leaves the outcome of a single write unknown",
-    killedBy: [FOLLOWING, "between its two rounds"],
+    killedBy: [FOLLOWING, "a takeover in its round"],
     edits: [{ file: "core/agreement/agreement.js", find: "if (this.needsId(purpose))", replace: "if (false)" }],
   },
   {

@@ -128,6 +128,7 @@ test("a read that has to ask the proposer leaves it its ballot", () => {
     scene.costOf(() => scene.get("n3", keys[0])),
     { forwarded: 1, prepares: 0 },
   );
+  assert.equal(scene.partsOf("n3").agreement.lastProposers.busyProposerOf(scene.storageKeyOf(keys[0])), "n2");
 });
 
 test("a proposer that has died is not followed", () => {
@@ -173,13 +174,14 @@ test("transactions and writes without an idempotency key that race for idle keys
   assert.deepEqual([...new Set(outcomes)], ["ok"]);
 });
 
-test("a write without an idempotency key learns its outcome after a takeover between its two rounds", () => {
+test("a write without an idempotency key learns its outcome after a takeover in its round", () => {
   const scene = new Scene();
   scene.commit("n2", scene.newKeys(2));
   const keys = scene.newKeys(2);
-  const distancesMs: Record<string, number> = { "n1,n2": 200, "n1,n3": 20 };
-  scene.network.distanceMs = (from, to) => distancesMs[[from, to].sort().join()] ?? 0;
+  scene.network.cut("n2", "n1");
+  scene.network.cut("n3", "n1");
   scene.clock.after(30, () => scene.begin("n2", scene.callOn(keys)));
+  scene.clock.after(100, () => scene.network.heal());
   assert.equal(kindOf(scene.put("n1", keys[0], "2")), "ok");
 });
 
