@@ -71,9 +71,20 @@ beforeEach(() => {
     isAlive: () => true,
     lastProposers: { isOutbid: () => false, busyRivalOf: () => undefined },
     isConnected: () => true,
-    ring: { topologyVersion: 1, topology, partitions: 1, writeReplicaSetsOf: () => [OWNERS] },
+    ring: {
+      topologyVersion: 1,
+      topology,
+      partitions: 1,
+      writeReplicaSetsOf: () => [OWNERS],
+      datacenterOf: () => "dc1",
+    },
     topologyVersionOf: () => 1,
-    replicaLag: { proposersInOrder: (nodes: string[]) => nodes, lags: () => false, isSuspect: () => false },
+    replicaLag: {
+      proposersInOrder: (nodes: string[]) => nodes,
+      lags: () => false,
+      isSuspect: () => false,
+      areAllLateIn: () => false,
+    },
     // These tests give the responses of separate rounds. combined-round.test.ts has the others.
     clusterVersion: { has: () => false },
     roundTripMsTo: () => 0,

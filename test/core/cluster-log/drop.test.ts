@@ -261,9 +261,12 @@ test("an agreed bucket is forgotten only when all members have reported, or are 
 test("a member does not report while it has a commit that is only accepted", () => {
   const scene = new Scene(WITH_COORDINATOR);
   let isDecided = false;
+  const sent = { accept: 0, "agreement-reply": 0 };
+  // One replica accepts the decision, and its proposer does not hear of that.
   const heal = scene.lose((message) => {
     isDecided ||= isStep(message, "decide");
-    return isDecided && message.kind === "accept";
+    if (isDecided && message.kind === "accept") return ++sent.accept > 1;
+    return sent.accept > 0 && message.kind === "agreement-reply" && ++sent["agreement-reply"] === 1;
   });
   scene.begin("n4", { writes: WRITES });
   scene.run(100);
@@ -319,9 +322,9 @@ test("an unfinished commit in a closed bucket moves with its partition", () => {
 
 test("a proposer makes no commit after the drop, though it was asked before", () => {
   const scene = new Scene(WITH_COORDINATOR);
-  const heal = scene.lose(
-    (message) => message.kind === "prepare" && message.records.some(({ storageKey }) => bucketIn(storageKey) === TRIAL),
-  );
+  const cellsIn = (message: Message) =>
+    message.kind === "prepare" ? message.records : message.kind === "accept" ? message.proposals : [];
+  const heal = scene.lose((message) => cellsIn(message).some(({ storageKey }) => bucketIn(storageKey) === TRIAL));
   scene.begin("n4", { writes: WRITES, timeoutMs: 10_000 });
   scene.run(100);
   scene.drop();

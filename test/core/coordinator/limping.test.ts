@@ -89,7 +89,9 @@ test("the order stays if all disks are slow, and distance is no lag", () => {
   });
   for (const cluster of [slow, far]) {
     cluster.load(cluster.ids, 2000);
-    assert.equal(makerOf(cluster, "n1", BUCKET), LIMPING);
+    assert.equal(cluster.partsOf("n1").coordinators.single.replicaLag.isSuspect(LIMPING), false);
+    // A coordinator proposes an idle key itself if its replicas are far apart.
+    assert.equal(makerOf(cluster, "n1", BUCKET), cluster === far ? "n1" : LIMPING);
     assert.equal(makerOf(cluster, LIMPING, "counter", ADD), LIMPING);
   }
 });
