@@ -400,10 +400,11 @@ class AgreedWrite {
     if (id !== undefined) return false;
     if (purpose === "write") return true;
     if (op?.kind === "delete" && condition.kind === "always") return false;
-    const { agreement, replicaLag } = this.deps;
+    const { self, ring, agreement, replicaLag } = this.deps;
     // Coordinators do not all notice a lag at the same moment.
     const first = this.place.replicas[0]?.node;
     if (first !== undefined && replicaLag.isSuspect(first)) return true;
+    if (first === self && replicaLag.areAllLateIn(ring.datacenterOf(self))) return true;
     return agreement.lastProposers.expectsTakeovers(bucketIn(this.place.storageKey));
   }
 

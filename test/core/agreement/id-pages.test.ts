@@ -27,7 +27,12 @@ class PagedCluster extends BusyCluster {
     super({ ...options, limits: { pageIdsMin: 2, ...options.limits } });
   }
 
-  putNumber(serial: number, at = this.owners[1]): WriteOutcome {
+  /** The first replica for as long as it runs, and then the second. A coordinator proposes an idle key itself. */
+  get proposer(): string {
+    return this.owners.find((node) => this.runs(node)) as string;
+  }
+
+  putNumber(serial: number, at = this.proposer): WriteOutcome {
     return this.put(at, HOT, `${serial}`, { id: idOf(serial) });
   }
 
@@ -115,7 +120,7 @@ test("a first key takes more transactions than keptIdsMax, and each counts once"
   const commitAll = () =>
     Array.from({ length: 20 }, (_, serial) => {
       const writes = [putOf(HOT, `${serial}`), putOf("other", `${serial}`)];
-      const outcome = cluster.transact(cluster.owners[1], { writes, id: idOf(serial), beganMs });
+      const outcome = cluster.transact(cluster.proposer, { writes, id: idOf(serial), beganMs });
       assert.ok(outcome.ok, kindOf(outcome));
       return outcome.context;
     });

@@ -47,7 +47,8 @@ test("a repeated call is not refused for the versions that it has made itself", 
   const { cluster, at, writes } = withTwoKeys();
   const first = cluster.transact(at, { writes, id: ID });
   cluster.run(100);
-  assert.deepEqual(cluster.transact(at, { writes, id: ID }), first);
+  // A retry may overtake the first attempt.
+  for (const isFirst of [false, true]) assert.deepEqual(cluster.transact(at, { writes, id: ID, isFirst }), first);
 });
 
 test("a refusal without locks is remembered under its name", () => {
