@@ -92,7 +92,7 @@ const INDEX_PART_FRAMES = 4096;
  * Only a transaction of more pages writes to the WAL before its commit. The open one never has so many, so that a read
  * cannot fail on a full disk by making room in the cache.
  */
-const UNSPILLED_PAGES_MAX = 16_384;
+const UNSPILLED_PAGES_MAX = 32_768;
 
 /** Opens `dir`. The file of the WAL keeps a size of up to `walFileBytes`. Throws `StorageOpenError`. */
 export function openFiles(dir: string, walFileBytes: number, log?: Log): StoreFiles {

@@ -4,10 +4,10 @@
  */
 import type { Write } from "../../../core/ports.js";
 
-/** A commit of so many pages takes some milliseconds. */
-const PAGES_MAX = 1024;
-/** A commit should be no larger than a group may be, which matters on a small disk. */
-const SHARE_OF_WAL = 1 / 8;
+/** A commit of so many pages takes about ten milliseconds. With half as many, batches of ten are a tenth slower. */
+const PAGES_MAX = 2048;
+/** On a small disk the WAL has a lower limit, which one commit must not fill. */
+const SHARE_OF_WAL = 1 / 4;
 /** Limits the error of the estimate when the writes begin to scatter, and the time of a replay. */
 const ROWS_FOR_A_PAGE_MAX = 4;
 /** A copy of store.db alone is promised every write after a second. The rest is for a late timer. */
@@ -24,7 +24,7 @@ export class CommitPace {
     walBytesMax: number,
   ) {
     this.pagesMax = Math.min(PAGES_MAX, Math.ceil((walBytesMax * SHARE_OF_WAL) / pageBytes));
-    this.rowsMax = this.pagesMax;
+    this.rowsMax = this.pagesMax / 2;
   }
 
   get isDue(): boolean {

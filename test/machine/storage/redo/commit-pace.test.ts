@@ -18,12 +18,12 @@ function settledRows(pagesOf: (rows: number) => number, walBytesMax = DEFAULT_LI
   return rows;
 }
 
-test("a transaction takes as many rows as change about a thousand pages, up to a bound", () => {
+test("a transaction takes as many rows as change about two thousand pages, up to a bound", () => {
   for (const [name, rows, most] of [
-    ["one hot page", settledRows(() => 1), 4096],
-    ["a page for each row", settledRows((rows) => rows), 1024],
-    ["four pages for each row", settledRows((rows) => 4 * rows), 256],
-    ["a small disk", settledRows((rows) => rows, 1024 * 1024), 32],
+    ["one hot page", settledRows(() => 1), 8192],
+    ["a page for each row", settledRows((rows) => rows), 2048],
+    ["four pages for each row", settledRows((rows) => 4 * rows), 512],
+    ["a small disk", settledRows((rows) => rows, 1024 * 1024), 64],
   ] as const) {
     assert.ok(rows <= most && rows >= most * 0.75, `${name}: ${rows}`);
   }
