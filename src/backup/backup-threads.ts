@@ -12,7 +12,12 @@ import { hasField, nextOwnMessage, onOwnMessage } from "../machine/system/own-me
 import type { CopyCounts, CopyPlan } from "./backup-entries.js";
 import type { NodeBackup } from "./backup-folder.js";
 
-export type JobResult = (CopyCounts & Pick<NodeBackup, "bytes" | "incarnation" | "mark">) | { readonly error: string };
+export interface Copied extends CopyCounts, Pick<NodeBackup, "incarnation" | "mark"> {
+  /** What is wrong with the redo log of a store that was backed up. */
+  readonly logFault?: string | undefined;
+}
+
+export type JobResult = (Copied & Pick<NodeBackup, "bytes">) | { readonly error: string };
 
 /**
  * What a thread is started with. Before it opens its snapshot, and again before it copies, it posts `WAITING` and waits

@@ -14,8 +14,8 @@ import { identityOf } from "../machine/storage/files.js";
 import { assert } from "../util/assert.js";
 import { type Mark, markIn } from "./archive/files.js";
 import { type CopyCounts, type CopyPlan, copyChanges, copyState } from "./backup-entries.js";
-import type { BackedUpIncarnation, NodeBackup } from "./backup-folder.js";
-import { ALLOWED, type JobResult, lowerPriority, type ThreadData, WAITING } from "./backup-threads.js";
+import type { BackedUpIncarnation } from "./backup-folder.js";
+import { ALLOWED, type Copied, type JobResult, lowerPriority, type ThreadData, WAITING } from "./backup-threads.js";
 
 assert(parentPort !== null, "this file runs as a worker thread of a backup");
 const port = parentPort;
@@ -52,15 +52,17 @@ function incarnationOf(snapshot: Pick<Storage, "durable">, identity: string): Ba
   return { isCopy: hasOtherFiles || clock.actor !== lastReadyActorIn(snapshot), boundUs: clock.boundUs };
 }
 
-function backUp(file: string): CopyCounts & Pick<NodeBackup, "incarnation" | "mark"> {
+function backUp(file: string): Copied {
   let descriptor: number | undefined;
   let incarnation: BackedUpIncarnation | undefined;
   let mark: Mark | undefined;
+  let logFault: string | undefined;
   try {
     const counts = copyChanges(file, (snapshot) => {
       waitWhile(ALLOWED.open);
+      logFault = snapshot.fault;
       // The next start gives a store with such a log another identity.
-      const identity = snapshot.fault === undefined ? identityOf(file) : "";
+      const identity = logFault === undefined ? identityOf(file) : "";
       incarnation = incarnationOf(snapshot, identity);
       mark = markIn(snapshot, identity);
       const plan = receivePlan();
@@ -69,7 +71,7 @@ function backUp(file: string): CopyCounts & Pick<NodeBackup, "incarnation" | "ma
       cacheOpenFile(descriptor, onStep);
       return { ...plan, onStep };
     });
-    return { ...counts, incarnation, mark };
+    return { ...counts, incarnation, mark, logFault };
   } finally {
     // Closing a file releases all locks that this process has on it, so this must wait for the end of the snapshot.
     if (descriptor !== undefined) closeSync(descriptor);

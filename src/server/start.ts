@@ -36,6 +36,7 @@ import { layoutSpecOf, replicationText } from "../core/ring/ring.js";
 import { StorageOpenError } from "../machine/storage/errors.js";
 import { realDirectory } from "../machine/storage/files.js";
 import { openStorage, type SqliteStorage } from "../machine/storage/storage.js";
+import { bootId } from "../machine/system/boot-id.js";
 import { Certificate } from "../machine/system/certificate.js";
 import { RealClock } from "../machine/system/clock.js";
 import { connectionsWithin, OPEN_FILES_LIMIT } from "../machine/system/file-descriptors.js";
@@ -596,16 +597,4 @@ function lastRunText(storage: Storage): string {
   const end = lastEndOf(storage);
   if (end === undefined) return "the data directory is new";
   return end === "stopped" ? "the last run was stopped in order" : "the last run was killed, or lost its power";
-}
-
-/**
- * An id that changes with every start of the kernel. On systems without this file, it changes with every start of the
- * process.
- */
-function bootId(): string {
-  try {
-    return readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim();
-  } catch {
-    return `unknown-${process.pid}-${Date.now()}`;
-  }
 }

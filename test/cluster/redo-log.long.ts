@@ -53,6 +53,9 @@ test("a node whose log is gone begins a new incarnation, and gets its writes fro
   await putAll(KEYS);
   await cluster.kill("n1");
   rmSync(`${file}-redo`);
+  const backup = await cluster.command(["backup", join(cluster.folder, "backups"), "n1"]);
+  assert.equal(backup.code, 1);
+  assert.match(backup.err, /n1: its redo log is missing or unreadable, so its last writes may be missing/);
   await cluster.start("n1");
   await untilMetric("murmur_incarnations_total 1");
   for (const key of KEYS) await assertValue(key, key);

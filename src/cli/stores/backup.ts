@@ -71,7 +71,9 @@ export async function backup(
     const mark = config.archive && result.mark;
     fresh.add(node, { rows, written, gone, damaged, bytes, chain, incarnation, stopped, mark });
     ownParts.push(readPart(node, fresh.time, [...earlier, target]));
-    if (damaged + gaps === 0) continue;
+    if (damaged + gaps === 0 && result.logFault === undefined) continue;
+    if (result.logFault !== undefined)
+      sayFailure(`${node}: its redo log ${result.logFault}, so its last writes may be missing`);
     sayDamage(node, result);
     say(`other replicas have what ${node} lacks: ${commandLine("repair", [], { config: options.config })} fetches it`);
     isComplete = false;

@@ -20,8 +20,8 @@ export const TURN_MS = 1000;
 const PAUSE_MS = 100;
 /** Reads share a coordinator from when so many requests are pending, and until there has been a pause in that. */
 const BUSY_PENDING_MIN = 8;
-/** A key is hot if it was among so many last writes. */
-const HOT_WRITES = 32;
+/** A key is hot if it was among so many last changes. */
+const HOT_CHANGES = 64;
 /** The reads of a key follow its write for this time, in which the other replicas normally get it too. */
 export const FOLLOW_MS = 1000;
 const SLOTS = 4096;
@@ -36,7 +36,7 @@ const hasRoomForBatch: HasRoom = ({ callsPending }) => callsPending < PENDING_BA
 /** What is known of the last key whose hash has fallen into a slot. */
 interface RecentWrite<Node> {
   hash: number;
-  /** The number of its last write among those of this client. */
+  /** The number of its last change among those of this client. */
   number: number;
   /** The node that has acknowledged its last write, and until when that is asked first. */
   coordinator: Node | undefined;
@@ -45,7 +45,7 @@ interface RecentWrite<Node> {
 
 export class SharedCoordinator<Node extends Candidate = Endpoint> {
   private readonly recent: (RecentWrite<Node> | undefined)[] = new Array(SLOTS);
-  private writes = 0;
+  private changes = 0;
   private lastWriteMs = Number.NEGATIVE_INFINITY;
   private lastBusyMs = Number.NEGATIVE_INFINITY;
   private followUntilMs = Number.NEGATIVE_INFINITY;
@@ -57,12 +57,12 @@ export class SharedCoordinator<Node extends Candidate = Endpoint> {
     private readonly known: { readonly nodes: readonly Node[] },
   ) {}
 
-  /** Notes a write. Returns whether its key is hot. */
-  countWrite(bucket: string, key: string): boolean {
+  /** Notes a change of a counter, set or map. Returns whether its key is hot. */
+  countChange(bucket: string, key: string): boolean {
     const hash = hashOf(bucket, key);
     const slot = this.slotOf(hash);
-    const isHot = slot.number > 0 && this.writes - slot.number < HOT_WRITES;
-    slot.number = ++this.writes;
+    const isHot = slot.number > 0 && this.changes - slot.number < HOT_CHANGES;
+    slot.number = ++this.changes;
     return isHot;
   }
 

@@ -26,7 +26,7 @@ export function replicasToWrite(knownNodes: KnownNodes, call: RoutedCall, valueB
 
   // The changes of a hot counter, set or map become one write where they meet, also those of many clients.
   const { sharedCoordinator } = knownNodes;
-  const isHot = sharedCoordinator.countWrite(bucket, key) && knownNodes.lastTypeOf(bucket) !== "register";
+  const isHot = knownNodes.lastTypeOf(bucket) !== "register" && sharedCoordinator.countChange(bucket, key);
   return isHot ? replicas : sharedCoordinator.forWrite(replicas);
 }
 

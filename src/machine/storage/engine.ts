@@ -86,6 +86,9 @@ const SHRINK_SHARE_OF_WAL = 1 / 8;
 /** A larger value fills pages of its own, which no other group shares. In the log it would only be written twice. */
 const LOGGED_VALUE_BYTES_MAX = 8 * 1024;
 
+const UNFOLDED_LOG =
+  "the store still needs its redo log, as if this node had been killed: keep store.db-redo, which the next start replays";
+
 export interface EngineOptions {
   readonly durability: Durability;
   readonly limits: Limits;
@@ -101,6 +104,7 @@ type OnDone = (error?: StorageError) => void;
 export class WalEngine implements StorageEngine {
   private readonly files: StoreFiles;
   private readonly durability: Durability;
+  private readonly log: Log | undefined;
   private readonly transaction: OpenTransaction;
   /** The connection that writes. Its page cache stays warm. */
   private readonly written: Table;
@@ -117,6 +121,7 @@ export class WalEngine implements StorageEngine {
   constructor(dir: string, { durability, limits, gate, bootId, log }: EngineOptions) {
     const { walBytesMax } = limits;
     this.durability = durability;
+    this.log = log;
     this.walFileBytes = HELD_AT_LIMITS * walBytesMax;
     this.files = openFiles(dir, this.walFileBytes, log);
     this.hasAutoVacuum = this.files.writer.pragma("auto_vacuum", { simple: true }) === INCREMENTAL;
@@ -137,7 +142,10 @@ export class WalEngine implements StorageEngine {
     reader.pragma(`cache_size = -${BEFORE_CACHE_KIB}`);
     this.before = new Table(reader);
     this.checkpoints = new Checkpointer(this.files, walBytesMax, gate, log, this.transaction);
-    this.transaction.onCommit = () => this.checkpoints.onCommit(this.transaction.frames);
+    this.transaction.onCommit = () => {
+      if (this.transaction.needsCheckpoint()) this.checkpoints.passSoon();
+      this.checkpoints.onCommit(this.transaction.frames);
+    };
     // A killed process may have left a long WAL; it was synced at opening.
     this.transaction.onCommit();
   }
@@ -156,7 +164,9 @@ export class WalEngine implements StorageEngine {
   }
 
   readSmall(keys: readonly Uint8Array[]): Got[] {
-    return this.transaction.entries === this.written ? this.written.getSmall(keys) : keys.map(() => LEFT_OUT);
+    const values = this.written.getSmall(keys);
+    // This is asked afterwards, because the read goes on after an error that may have rolled the transaction back.
+    return this.transaction.entries === this.written ? values : keys.map(() => LEFT_OUT);
   }
 
   sizeOf(key: Uint8Array): number {
@@ -255,7 +265,9 @@ export class WalEngine implements StorageEngine {
     this.checkpoints.close(() =>
       this.transaction.walSyncs.whenIdle(() => {
         this.before.connection.close();
-        this.transaction.close();
+        const error = this.transaction.close();
+        // Damage has its own report, and this may be the close for its rebuild.
+        if (error !== undefined && !error.isDamage) this.log?.warn(UNFOLDED_LOG, { error: error.detail });
         this.closeFiles();
         onClosed();
       }),

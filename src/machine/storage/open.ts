@@ -216,12 +216,17 @@ export function connect(file: string): Connection & Disposable {
  * connection stays open: closing it would sync once more, succeed, and remove the WAL.
  */
 export function closeLast(writer: Connection): void {
+  tryCheckpoint(writer);
+  writer.close();
+}
+
+/** Runs a checkpoint in this thread. Only a failed sync is an error. */
+export function tryCheckpoint(writer: Connection): void {
   try {
     writer.pragma("wal_checkpoint(PASSIVE)");
   } catch (error) {
     if (isFailedSync(error)) throw diskBroken(writer.name, error);
   }
-  writer.close();
 }
 
 /** Refuses the files of other programs and formats. Returns whether the file is new, and has no tables yet. */

@@ -14,7 +14,7 @@ import { dirname } from "node:path";
 import type { Log } from "../../core/ports.js";
 import { fileSystemOf } from "./disk-room.js";
 import { errorCode, isOutOfRoom, StorageOpenError } from "./errors.js";
-import { copyOf, putInPlace, removeCopy, type Suffix, shareIdentity } from "./files.js";
+import { copyOf, putInPlace, removeCopy, renewIdentity, type Suffix, shareIdentity } from "./files.js";
 import { clearSuspect, isSuspect } from "./suspect-mark.js";
 
 const MIB = 1024 * 1024;
@@ -29,21 +29,27 @@ export function renewIfSuspect(file: string, log: Log | undefined): void {
   log?.warn(
     "the disk failed under the last process, and may lack data that can still be read from memory; copying the store into new files first",
   );
-  const bytes = renew(file, "-redo") + renew(file, "-wal") + renew(file, "");
+  const bytes = renew(file, "-redo", log) + renew(file, "-wal") + renew(file, "");
   clearSuspect(file);
   const seconds = Math.round(performance.now() - startMs) / 1000;
   log?.info("the store was copied into new files, and is now completely on disk", { bytes, seconds });
 }
 
 /** Copies one file, and returns its size. */
-function renew(file: string, suffix: Suffix): number {
+function renew(file: string, suffix: Suffix, log?: Log): number {
   // SQLite removes a WAL without its database.
   if (!existsSync(file) || !existsSync(file + suffix)) return 0;
   const { size } = statSync(file + suffix);
   try {
     // Checked before copying, so that the disk is not filled up to find out.
     if ((fileSystemOf(dirname(file))?.freeBytes ?? size) < size) throw noRoom(file, size);
-    copy(file + suffix, copyOf(file, suffix), { pageBytes: pageBytesOf(file), mayLackPages: suffix !== "-wal" });
+    const options = { pageBytes: pageBytesOf(file), mayLackPages: suffix !== "-wal" };
+    const isWhole = copy(file + suffix, copyOf(file, suffix), options);
+    if (suffix === "-redo" && !isWhole) {
+      // A replay would take an empty page at the end for an append that was torn.
+      log?.warn("a part of the redo log is unreadable: the store may lack its last writes, so it counts as a copy");
+      renewIdentity(file);
+    }
     if (suffix === "") shareIdentity(file);
   } catch (error) {
     removeCopy(file);
@@ -72,19 +78,20 @@ interface CopyOptions {
   readonly pageBytes: number;
   /**
    * Replaces an unreadable page with an empty one. In the database the store finds that as damage, and gets the records
-   * from other replicas. So it does in the redo log. In the WAL it would look like the end, so there an unreadable page is an error.
+   * from other replicas. In the WAL it would look like the end, so there an unreadable page is an error.
    */
   readonly mayLackPages: boolean;
 }
 
 /**
  * Copies by reading and writing, because data that is missing on disk may still be read from memory. Node's `copyFile`
- * would let the file system share the blocks of the old file, together with their holes.
+ * would let the file system share the blocks of the old file, together with their holes. Returns whether no page was lost.
  */
-function copy(from: string, to: string, { pageBytes, mayLackPages }: CopyOptions): void {
+function copy(from: string, to: string, { pageBytes, mayLackPages }: CopyOptions): boolean {
   const source = openSync(from, "r");
   const target = openSync(to, "w");
   const page = Buffer.allocUnsafe(pageBytes);
+  let isWhole = true;
   try {
     for (let at = 0, length = pageBytes; length === pageBytes; at += length) {
       try {
@@ -92,10 +99,12 @@ function copy(from: string, to: string, { pageBytes, mayLackPages }: CopyOptions
       } catch (error) {
         if (!mayLackPages || errorCode(error) !== "EIO") throw error;
         page.fill(0);
+        isWhole = false;
       }
       writeFileSync(target, page.subarray(0, length));
     }
     fsyncSync(target);
+    return isWhole;
   } finally {
     closeSync(source);
     closeSync(target);

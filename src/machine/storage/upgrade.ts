@@ -8,6 +8,7 @@
 import { existsSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import type { Log } from "../../core/ports.js";
+import { bootId } from "../system/boot-id.js";
 import { cacheFile } from "./cache-file.js";
 import { fileSystemOf } from "./disk-room.js";
 import { openErrorOf, StorageOpenError } from "./errors.js";
@@ -59,7 +60,7 @@ export function upgradeStore(dir: string, log?: Log): Upgraded {
 }
 
 function foldLog(files: StoreFiles, log: Log | undefined): void {
-  const error = new OpenTransaction(files, { walBytesMax: 0, isSynced: true, log }).close();
+  const error = new OpenTransaction(files, { walBytesMax: 0, isSynced: true, bootId: bootId(), log }).close();
   if (error === undefined) return;
   const remedy = error.isDamage
     ? "start the node, which rebuilds it"

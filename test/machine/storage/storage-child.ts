@@ -4,6 +4,7 @@
  *     storage-child.js write <dir>       writes for ever; prints the name of each acknowledged row
  *     storage-child.js sync-fails <dir>  the second sync fails; prints the acknowledged rows
  *     storage-child.js no-room <dir>     writes until a commit fails; prints the error, and the remaining rows
+ *     storage-child.js recovers <dir>    overwrites rows until a commit fails; prints when one succeeds again, and closes
  *     storage-child.js killed <dir> <n>  is killed while it opens, before its nth step that changes the disk
  */
 import fs from "node:fs";
@@ -76,4 +77,13 @@ function writeOn(writer: number, row: number): void {
   });
 }
 
-for (let writer = 0; writer < (mode === "write" ? WRITERS : 1); writer++) writeOn(writer, 0);
+/** The rows fit into the database file, but their pages soon fill the WAL. */
+function overwriteOn(round: number, hasFailed: boolean): void {
+  write(`${round % 20}`, Buffer.alloc(3000, round), (failure) => {
+    if (failure !== undefined || !hasFailed) return void setImmediate(overwriteOn, round + 1, failure !== undefined);
+    storage.close(() => say("recovered"));
+  });
+}
+
+if (mode === "recovers") overwriteOn(0, false);
+else for (let writer = 0; writer < (mode === "write" ? WRITERS : 1); writer++) writeOn(writer, 0);

@@ -151,6 +151,22 @@ describe("a store with the mark", () => {
     await close(storage);
   });
 
+  test("gets another identity if the end of its redo log is unreadable", async () => {
+    const dir = join(root, "unreadable log");
+    const name = await brokenStore(dir);
+    const { readSync } = fs;
+    const redo = statSync(join(dir, "store.db-redo"));
+    replace("readSync", (file: number, part: Buffer, offset: number, length: number, at: number) => {
+      const isLost = at >= 4096 && at < redo.size && fs.fstatSync(file).ino === redo.ino;
+      return isLost ? failing("EIO", "read")() : readSync(file, part, offset, length, at);
+    });
+    const told: string[] = [];
+    const storage = open(dir, { info() {}, warn: (sentence) => told.push(sentence) });
+    assert.notEqual(storage.identity(), name);
+    assert.match(told.join(), /a part of the redo log is unreadable/);
+    await close(storage);
+  });
+
   test("opens though one of its pages is unreadable, and reports that one as damage", async () => {
     const dir = join(root, "unreadable");
     await brokenStore(dir);

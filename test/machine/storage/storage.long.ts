@@ -46,3 +46,10 @@ for (const blocks of [400, 1600]) {
     assert.equal(lines.at(-1), "full true");
   });
 }
+
+test("a checkpoint makes room for a commit that the WAL cannot take, and the stop folds the redo log", () => {
+  const dir = join(root, "recovers");
+  const limited = ["-c", 'ulimit -f 400; exec "$0" "$@"', process.execPath, CHILD, "recovers", dir];
+  const { stdout, stderr } = spawnSync("sh", limited, { encoding: "utf8", timeout: 120_000 });
+  assert.deepEqual([stdout, stderr, readdirSync(dir)], ["recovered\n", "", ["lock.db", "store.db"]]);
+});

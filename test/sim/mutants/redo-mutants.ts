@@ -105,7 +105,7 @@ export const REDO_MUTANTS: readonly DirectedMutant[] = [
   mutant(
     "mark-stays",
     "an orderly stop leaves the mark",
-    transaction("const error = this.endLog();", "const error = this.commit();"),
+    transaction("let error = this.endLog();", "let error = this.commit();"),
     "is gone after an orderly stop",
   ),
   mutant(
@@ -169,6 +169,12 @@ export const REDO_MUTANTS: readonly DirectedMutant[] = [
     "during a read loses nothing",
   ),
   mutant(
+    "prefetch-shows-rollback",
+    "values that are read together show a transaction that was rolled back meanwhile",
+    engine("this.transaction.entries === this.written ? values", "true ? values"),
+    "while it reads several keys",
+  ),
+  mutant(
     "tools-ignore-log",
     "backups and inspections read store.db without its redo log",
     editIn("redo/snapshot")("if (!hasRedoMark(reader))", "if (true)"),
@@ -177,7 +183,7 @@ export const REDO_MUTANTS: readonly DirectedMutant[] = [
   mutant(
     "not-renewed",
     "the copy after a failed sync leaves out the redo log",
-    editIn("renew")('renew(file, "-redo") + ', ""),
+    editIn("renew")('renew(file, "-redo", log) + ', ""),
     "is copied into new files before it is read",
     "machine/storage/storage-renew.test",
   ),

@@ -8,19 +8,19 @@
  * start after a kill. The writes that it lacks are read from the log, and lie over its tables for all reads. No further
  * group is taken until SQLite has committed them.
  */
-import { copyFileSync, fdatasyncSync, fstatSync } from "node:fs";
+import { copyFileSync, fdatasyncSync, fstatSync, rmSync } from "node:fs";
 import type { Log, StorageError, Write } from "../../../core/ports.js";
 import { diskBroken, errorCode, isFailedSync } from "../errors.js";
 import { renewIdentity } from "../files.js";
 import { hasRedoMark } from "../format.js";
-import type { StoreFiles } from "../open.js";
+import { type StoreFiles, tryCheckpoint } from "../open.js";
 import { type Entries, Table } from "../table.js";
 import { CommitPace } from "./commit-pace.js";
 import { leftLogOf, readLogFile } from "./left-log.js";
 import { Overlay } from "./overlay.js";
 import { PositionWriter, readPosition } from "./position.js";
 import { recordBytesOf } from "./records.js";
-import { logFileBytes, RedoLog } from "./redo-log.js";
+import { isWritable, logFileBytes, RedoLog } from "./redo-log.js";
 import { WalSyncs } from "./wal-syncs.js";
 
 /** Each half of the log has this share of the WAL's limit, up to the most that a start should have to read. */
@@ -189,6 +189,14 @@ export class OpenTransaction {
     return error;
   }
 
+  /**
+   * Whether a commit has found no room, so that the WAL should begin again. On a disk that takes no write at all, a
+   * checkpoint could only end the process by a failed sync.
+   */
+  needsCheckpoint(): boolean {
+    return this.failure?.error.kind === "full" && isWritable(this.files.redoFile);
+  }
+
   /** SQLite begins the WAL again only for a writer whose snapshot is from after the checkpoint. */
   onCheckpoint(): void {
     if (!this.isOpen) this.renewSnapshot();
@@ -196,9 +204,14 @@ export class OpenTransaction {
 
   /** Ends the log, and the snapshot. After an error the store still needs its log, which the next start replays. */
   close(): StorageError | undefined {
-    const error = this.endLog();
-    clearTimeout(this.timer);
+    let error = this.endLog();
     this.table.close();
+    if (error?.kind === "full") {
+      tryCheckpoint(this.files.writer);
+      error = this.endLog();
+      this.table.close();
+    }
+    clearTimeout(this.timer);
     return error;
   }
 
@@ -213,12 +226,12 @@ export class OpenTransaction {
     const log = readLogFile(file);
     const { writes, position, fault } = leftLogOf(log, committed, this.options.bootId);
     if (fault !== undefined) {
-      renewIdentity(file);
-      if (log.length > 0) copyFileSync(`${file}-redo`, `${file}-redo.unusable`);
       this.options.log?.warn(
         `the redo log ${fault}: the store may lack its last writes, so it counts as a copy; unless store.db was copied alone, check the disk`,
         { file: `${file}-redo` },
       );
+      renewIdentity(file);
+      if (log.length > 0) keepAside(`${file}-redo`);
     }
     if (committed === undefined || position === undefined) return;
 
@@ -289,5 +302,14 @@ export class OpenTransaction {
     this.table.close();
     this.frames = this.table.walFrames();
     this.table.openLazily();
+  }
+}
+
+/** The copy is only for an operator, so a disk without room for it does not keep the node from starting. */
+function keepAside(log: string): void {
+  try {
+    copyFileSync(log, `${log}.unusable`);
+  } catch {
+    rmSync(`${log}.unusable`, { force: true });
   }
 }

@@ -19,6 +19,15 @@ export function logFileBytes(halfBytes: number): number {
   return HEADER_BYTES + 2 * halfBytes;
 }
 
+/** Whether the disk takes a write that needs no room. It goes to the unused end of the header's block. */
+export function isWritable(file: number): boolean {
+  try {
+    return writeSync(file, Buffer.alloc(1), 0, 1, HEADER_BYTES - 1) === 1;
+  } catch {
+    return false;
+  }
+}
+
 export class RedoLog {
   readonly name: Uint8Array = randomBytes(NAME_BYTES);
   private readonly writer = new Writer(16 * 1024);

@@ -480,6 +480,25 @@ describe("a failure", () => {
     assert.equal(new Store(store.dir).keys(), "abcde");
   });
 
+  withoutTimers("that rolls the transaction back while it reads several keys shows no old value", async () => {
+    const store = await new Store().fill("ab");
+    const { getSmall } = Table.prototype;
+    mock.method(Table.prototype, "getSmall", function (this: Table, keys: Uint8Array[]) {
+      store.writer.exec("ROLLBACK");
+      return getSmall.call(this, keys);
+    });
+    const key = text("a");
+    store.storage.prefetch([key]);
+    assert.deepEqual(store.storage.latest(key), Buffer.from("1"));
+  });
+
+  withoutTimers("to keep a damaged log aside does not keep the store from opening", async () => {
+    const files = filesOf((await new Store().fill("a")).dir);
+    mock.method(fs, "copyFileSync", () => assert.fail("the disk is full"));
+    syncBuiltinESMExports();
+    assert.match(new Store(leave({ ...files, redo: Buffer.from("no log") })).warnings.join(), /is damaged/);
+  });
+
   withoutTimers("of an append lets SQLite take the group, and the half record is no damage", async () => {
     const store = await new Store().fill("a");
     const { writeSync } = fs;
