@@ -127,6 +127,26 @@ test("a proposer does not vote in a later topology version than that of its roun
   assert.ok(own.length > 0 && own.every((accept) => ballotOf(accept) > ballotOf(sent)));
 });
 
+test("a proposer combines no rounds if a move begins while it raises its ballot", () => {
+  const cluster = new BusyCluster({ nodes: 4, spares: 1 });
+  const [first, second] = cluster.owners;
+  const [next] = topologiesOfChange(cluster.config, cluster.topology, { members: [first, second, "n4"] });
+  assert.ok(next !== undefined);
+  const { acceptor } = cluster.partsOf(first).local;
+  const prepare = acceptor.prepare.bind(acceptor);
+  acceptor.prepare = (request, onDone) => {
+    acceptor.prepare = prepare;
+    const above = request.records[0]?.ballot;
+    cluster.clock.after(1, () => cluster.follow(next));
+    cluster
+      .partsOf(first)
+      .coordinators.single.clock.after(50, () =>
+        onDone([{ status: "behind", above, state: undefined, isDecided: false }]),
+      );
+  };
+  assert.ok(!cluster.messagesOf(() => assert.ok(cluster.put(first, HOT, "1").ok)).some(isCombined));
+});
+
 test("a vote with a base is refused across the phase in which reads go over to the new replicas", () => {
   const cluster = new BusyCluster({ nodes: 4, spares: 1 });
   const [first, second] = cluster.owners;
