@@ -17,7 +17,7 @@ import { Tickets } from "./tickets/tickets.js";
 import { BackupHold } from "./transactions/backup-hold.js";
 import { ClosedBuckets } from "./transactions/closed-buckets.js";
 import { FirstKeyLooks } from "./transactions/lock-passing.js";
-import { versionIn } from "./transactions/own-records.js";
+import { ownStateIn } from "./transactions/own-records.js";
 import { Transactions } from "./transactions/transactions.js";
 
 /**
@@ -75,7 +75,7 @@ export function openAgreement(core: DynamoCore, agreement: NodeAgreement): Agree
       settle(single, agreedCells, storageKey, SETTLE_TIMEOUTS * limits.requestDeadlineMs, onEnd),
   };
   const tickets = new Tickets(single, { rpc: network.rpc, others, isConnected: single.isConnected });
-  const versionHere = (storageKey: Uint8Array) => versionIn(world.storage, storageKey);
+  const stateHere = (storageKey: Uint8Array) => ownStateIn(world.storage, storageKey);
   const closedBuckets = new ClosedBuckets(background);
   core.derived.add(closedBuckets);
   return {
@@ -83,7 +83,7 @@ export function openAgreement(core: DynamoCore, agreement: NodeAgreement): Agree
     closedBuckets,
     lastProposers,
     tickets,
-    transactions: new Transactions({ ...single, tickets, versionHere }),
+    transactions: new Transactions({ ...single, tickets, stateHere }),
     backupHold,
     join: new AgreementJoin(background, others, () => hybridClock.actor, hasAgreedBuckets),
     upkeep: new AgreementUpkeep(background, hasAgreedBuckets),

@@ -210,7 +210,7 @@ export const COMBINED_ROUND_MUTANTS: readonly DirectedMutant[] = [
     edits: [
       {
         file: "core/agreement/transactions/queued-transaction.js",
-        find: "id === undefined || isFirst === true",
+        find: "!this.seemsRepeated",
         replace: "true",
       },
     ],

@@ -5,7 +5,7 @@
 
 import { writeAgreed } from "../../../src/core/agreement/agreement.js";
 import { Tickets } from "../../../src/core/agreement/tickets/tickets.js";
-import { versionIn } from "../../../src/core/agreement/transactions/own-records.js";
+import { ownStateIn } from "../../../src/core/agreement/transactions/own-records.js";
 import { versionOf } from "../../../src/core/agreement/transactions/read-together.js";
 import type {
   TransactionKey,
@@ -137,8 +137,8 @@ export class TransactionClients {
 
 /** Each request has a queue of its own, because safety must not depend on tickets. */
 function transactionsOf({ parts, storage }: WalkNode): Transactions {
-  const versionHere = (storageKey: Uint8Array) => versionIn(storage, storageKey);
-  return new Transactions({ ...parts, tickets: new Tickets(parts), versionHere });
+  const stateHere = (storageKey: Uint8Array) => ownStateIn(storage, storageKey);
+  return new Transactions({ ...parts, tickets: new Tickets(parts), stateHere });
 }
 
 function addressOf(key: number): TransactionKey {

@@ -21,6 +21,7 @@ import type { TransactionPhase } from "../../rpc/agreement-messages.js";
 import { holds } from "../agreed-rules.js";
 import { keepersOf, RequestTicket, ticketKeyOf } from "../tickets/request-ticket.js";
 import { eachInWindow } from "./large-transactions.js";
+import { versionHere } from "./own-records.js";
 import { failedItem, type Item, refusalWith } from "./transaction.js";
 import type { ReadTogetherOutcome, TransactOutcome } from "./transaction-api.js";
 import {
@@ -61,7 +62,7 @@ export class ReadTogether {
   begin(done: Done): void {
     const { deps, keys } = this;
     // A version that was made before this read, and is still found by it, was current when the read began.
-    const here = keys.length > 1 ? keys.map(({ storageKey }) => deps.versionHere(storageKey)) : undefined;
+    const here = keys.length > 1 ? keys.map(({ storageKey }) => versionHere(deps, storageKey)) : undefined;
     this.readRounds(ROUNDS_MAX, here, (outcome) => (outcome === undefined ? this.readWithTicket(done) : done(outcome)));
   }
 

@@ -16,6 +16,7 @@ import type { ProposalEnd } from "../forwarded-proposal.js";
 import { ATTEMPT_ROUND_TRIPS, nearestReplicaMs } from "../replica-distance.js";
 import type { Tickets } from "../tickets/tickets.js";
 import { timeFactorOf } from "./large-transactions.js";
+import type { OwnRecords } from "./own-records.js";
 import { slotOf } from "./transaction-change.js";
 import { cleanupTime, resolve, SlotWaiter } from "./transaction-finish.js";
 import { HELD, lookAt, type PhaseOrder, sendPhase } from "./transaction-phase.js";
@@ -26,12 +27,10 @@ export interface Attempt {
   readonly onEnd: () => void;
 }
 
-export interface TransactionDeps extends AgreedDeps {
+export interface TransactionDeps extends AgreedDeps, OwnRecords {
   /** The attempts of this node that may still send phases. */
   readonly attempts: Set<Attempt>;
   readonly tickets: Tickets;
-  /** A version that a key has had: see own-records.ts. */
-  readonly versionHere: (storageKey: Uint8Array) => Stamp;
 }
 
 /** The response to a phase that needs the slot of a record. */

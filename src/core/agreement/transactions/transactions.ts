@@ -13,6 +13,7 @@ import { skewMsMax } from "../../replica/entry-age.js";
 import { publicNameOf } from "../../ring/generations.js";
 import { READING, withConnectedReplicas } from "../forwarded-proposal.js";
 import { WINDOW_KEYS } from "./large-transactions.js";
+import { versionHere } from "./own-records.js";
 import { QueuedTransaction, resumeWaiting } from "./queued-transaction.js";
 import { checkTogether, type LocatedKey, ReadTogether } from "./read-together.js";
 import { type Item, lastDroppedUs } from "./transaction.js";
@@ -74,7 +75,7 @@ export class Transactions {
     const knownUs: number[] = [];
     const lookUpSome = (): void => {
       for (const address of keys.slice(knownUs.length, knownUs.length + LOOKUPS_MAX)) {
-        knownUs.push(deps.versionHere(storageKeyOf(deps, address)).timeUs);
+        knownUs.push(versionHere(deps, storageKeyOf(deps, address)).timeUs);
       }
       if (knownUs.length < keys.length) deps.clock.after(0, lookUpSome);
       else done(new UntornRead(knownUs, mayLock, () => deps.clusterVersion.has(13)));

@@ -6,7 +6,7 @@ import type { TransactOutcome } from "../../../../src/core/agreement/transaction
 import type { Message } from "../../../../src/core/rpc/messages.js";
 import { idOf } from "../busy-cluster.js";
 import { Regions } from "../regions.js";
-import { kindOf, putOf, TransactionCluster } from "./transaction-cluster.js";
+import { keyOf, kindOf, putOf, TransactionCluster } from "./transaction-cluster.js";
 
 const KEYS = ["a", "b", "c"];
 const writesOf = (value: string) => KEYS.map((key) => putOf(key, value));
@@ -72,6 +72,44 @@ test("the locks of a dead coordinator are still dropped between distant regions"
   cluster.run(3000);
   assert.ok(cluster.hasSlots);
   assert.equal(kindOf(cluster.transact("n2", { writes: writesOf("2"), timeoutMs: 4000 })), "ok");
+});
+
+test("the first commit under a caller's own name asks for no earlier outcome", () => {
+  const table = [
+    [{}, 2],
+    [{ nodes: 5 }, 4],
+    [{ isUpgraded: () => false }, 4],
+  ] as const;
+  for (const [options, roundTrips] of table) {
+    const cluster = new Regions(420, options);
+    const call = { writes: writesOf("1"), id: idOf(1), beganMs: cluster.clock.wallMs() - 210 };
+    assert.equal(
+      cluster.roundTripsOf(() => cluster.transact("n2", call)),
+      roundTrips,
+    );
+  }
+});
+
+test("a commit that began long ago asks for its outcome, which is unknown if nobody tells it", () => {
+  const cluster = TransactionCluster.started({ nodes: 4, spares: 1 });
+  const call = { writes: writesOf("1"), id: idOf(1), beganMs: cluster.clock.wallMs() };
+  const first = cluster.transact("n1", call);
+  cluster.run(2000);
+  const repeat = () => assert.deepEqual(cluster.transact("n4", call), first);
+  assert.deepEqual(sentDuring(cluster, repeat), ["prepare"]);
+
+  cluster.lose(({ kind }) => kind === "prepare");
+  const outcome = cluster.transact("n1", call);
+  assert.deepEqual(outcome.ok || [outcome.failure.kind, outcome.failure.mayHaveApplied], ["timeout", true]);
+});
+
+test("a repetition that its coordinator cannot recognize still counts once", () => {
+  const cluster = TransactionCluster.started({ nodes: 4, spares: 1 });
+  const call = { writes: writesOf("1"), id: idOf(1) };
+  const first = cluster.transact("n1", call);
+  cluster.transact("n1", { writes: writesOf("2") });
+  assert.deepEqual(cluster.transact("n4", call), first);
+  assert.deepEqual(cluster.values("n2", KEYS), ["2", "2", "2"]);
 });
 
 test("a repeated commit learns its outcome in one round trip, and locks nothing", () => {
