@@ -4,19 +4,30 @@
  */
 
 import type { CoordinatorDeps } from "../coordinator/deps.js";
+import { quorumOf } from "../coordinator/quorum.js";
+import { isSlowLink } from "../jobs/distance.js";
 import type { NodeId } from "../ports.js";
 import { acceptorsOf } from "./proposer.js";
 
 /** A living attempt of a transaction is gone within so many round trips. */
-export const ATTEMPT_ROUND_TRIPS = 6;
+const ATTEMPT_ROUND_TRIPS = 6;
 
 type DistanceDeps = Pick<CoordinatorDeps, "self" | "ring" | "isAlive" | "roundTripMsTo">;
 
-/** The round trip to the nearest replica that is up. It is 0 if this node is a replica, or if none is up. */
-export function nearestReplicaMs(deps: DistanceDeps, storageKey: Uint8Array): number {
-  const replicas = livingReplicasOf(deps, storageKey);
-  if (replicas.length === 0 || replicas.includes(deps.self)) return 0;
-  return Math.min(...replicas.map((node) => deps.roundTripMsTo(node)));
+/** For how long the messages of a living attempt are on their way. Within a datacenter that does not count. */
+export function travelMsAt(roundTripMs: number): number {
+  return isSlowLink(roundTripMs) ? ATTEMPT_ROUND_TRIPS * roundTripMs : 0;
+}
+
+/**
+ * The round trip of a phase that this node coordinates. It waits only for the nearest majority. But a node that is no
+ * replica sends the phase to the first one.
+ */
+export function phaseRoundTripMs(deps: DistanceDeps, storageKey: Uint8Array): number {
+  const { prepareSet } = acceptorsOf(deps.ring, storageKey);
+  const tripsMs = livingReplicasOf(deps, storageKey).map((node) => (node === deps.self ? 0 : deps.roundTripMsTo(node)));
+  const proposerMs = prepareSet.includes(deps.self) ? 0 : (tripsMs[0] ?? 0);
+  return Math.max(proposerMs, ...tripsMs.toSorted((a, b) => a - b).slice(0, quorumOf(prepareSet.length)));
 }
 
 /** The round trip to the farthest replica that is up. */

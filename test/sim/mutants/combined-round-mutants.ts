@@ -189,7 +189,15 @@ export const COMBINED_ROUND_MUTANTS: readonly DirectedMutant[] = [
     name: "distance-counts-as-age",
     defect: "a living attempt between distant replicas is aborted",
     killedBy: [DISTANCE, "far apart"],
-    edits: [{ file: "core/agreement/transactions/transaction-finish.js", find: "this.travelMsOf(slot)", replace: "0" }],
+    edits: [{ file: "core/agreement/replica-distance.js", find: "quorumOf(prepareSet.length)", replace: "1" }],
+  },
+  {
+    name: "patience-follows-farthest-replica",
+    defect: "the locks of a dead coordinator block for longer because of a replica that it did not wait for",
+    killedBy: [DISTANCE, "does not prolong"],
+    edits: [
+      { file: "core/agreement/replica-distance.js", find: ".slice(0, quorumOf(prepareSet.length))", replace: "" },
+    ],
   },
   {
     name: "far-coordinator-is-taken-for-dead",

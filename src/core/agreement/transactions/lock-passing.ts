@@ -12,9 +12,9 @@ import { TransientMap } from "../../../util/transient-map.js";
 import type { Lock } from "../../crdt/agreement/slot.js";
 import type { AgreedDeps } from "../agreed-deps.js";
 import type { ProposalEnd } from "../forwarded-proposal.js";
-import { PATIENCE_MS } from "./transaction-attempt.js";
+import { phaseRoundTripMs, travelMsAt } from "../replica-distance.js";
 import { slotOf } from "./transaction-change.js";
-import { nameOf } from "./transaction-finish.js";
+import { nameOf, PATIENCE_MS } from "./transaction-finish.js";
 import { lookAt } from "./transaction-phase.js";
 
 /** What a look at the first key has shown of an attempt. It is `late` if the reader with the least time has none left. */
@@ -23,9 +23,14 @@ export type Progress = "open" | "committed" | "unknown" | "late";
 /** Readers pass a lock until it is so many times as old as its patience. Then its coordinator is probably dead. */
 const PATIENCES_MAX = 4;
 
-/** A usual lock is gone sooner than a reader could pass it. */
-export function isWorthPassing({ hybridClock }: AgreedDeps, { attempt, patienceMs }: Lock): boolean {
-  return patienceMs > PATIENCE_MS && Math.abs(hybridClock.nowMs() - attempt.timeUs / 1000) < PATIENCES_MAX * patienceMs;
+/** Two nodes at the same distance do not measure quite the same round trip. */
+const TRAVEL_TOLERANCE = 1.5;
+
+/** A usual lock is gone sooner than a reader could pass it, also if its coordinator is as far away as the reader. */
+export function isWorthPassing(deps: AgreedDeps, { attempt, first, patienceMs }: Lock): boolean {
+  const usualMs = PATIENCE_MS + TRAVEL_TOLERANCE * travelMsAt(phaseRoundTripMs(deps, first));
+  const ageMs = Math.abs(deps.hybridClock.nowMs() - attempt.timeUs / 1000);
+  return patienceMs > usualMs && ageMs < PATIENCES_MAX * patienceMs;
 }
 
 interface Reader {

@@ -31,12 +31,12 @@ import {
   blockerIn,
   CONTENDED,
   dropLocks,
-  PATIENCE_MS,
   patienceFor,
   type SlotEnd,
   sendWhenFree,
   type TransactionDeps,
 } from "./transaction-attempt.js";
+import { PATIENCE_MS } from "./transaction-finish.js";
 
 export type LocatedKey = Pick<Item, "address" | "storageKey">;
 type Done = (outcome: ReadTogetherOutcome) => void;

@@ -10,15 +10,14 @@ import type { RequestTime } from "../../../util/request-time.js";
 import { type Failed, type Failure, type FailureKind, failureBeforeSending } from "../../coordinator/requests.js";
 import type { Slot } from "../../crdt/agreement/slot.js";
 import type { Stamp } from "../../crdt/stamp.js";
-import { isSlowLink } from "../../jobs/distance.js";
 import type { AgreedDeps } from "../agreed-deps.js";
 import type { ProposalEnd } from "../forwarded-proposal.js";
-import { ATTEMPT_ROUND_TRIPS, nearestReplicaMs } from "../replica-distance.js";
+import { phaseRoundTripMs, travelMsAt } from "../replica-distance.js";
 import type { Tickets } from "../tickets/tickets.js";
 import { timeFactorOf } from "./large-transactions.js";
 import type { OwnRecords } from "./own-records.js";
 import { slotOf } from "./transaction-change.js";
-import { cleanupTime, resolve, SlotWaiter } from "./transaction-finish.js";
+import { cleanupTime, PATIENCE_MS, resolve, SlotWaiter } from "./transaction-finish.js";
 import { HELD, lookAt, type PhaseOrder, sendPhase } from "./transaction-phase.js";
 
 export interface Attempt {
@@ -36,16 +35,13 @@ export interface TransactionDeps extends AgreedDeps, OwnRecords {
 /** The response to a phase that needs the slot of a record. */
 export type SlotEnd = ProposalEnd & { readonly storageKey: Uint8Array };
 
-/** For how long others wait for a lock, unless its attempt asks for more. */
-export const PATIENCE_MS = 500;
-
 /**
  * The patience of a first attempt. Others must not abort one only because it has more keys than usual, or because its
- * coordinator is far from all replicas of a key. They allow for the distance between the replicas themselves.
+ * coordinator is far from the replicas of a key.
  */
 export function patienceFor(deps: AgreedDeps, keys: readonly { readonly storageKey: Uint8Array }[]): number {
-  const distanceMs = keys.reduce((mostMs, { storageKey }) => Math.max(mostMs, nearestReplicaMs(deps, storageKey)), 0);
-  const travelMs = isSlowLink(distanceMs) ? ATTEMPT_ROUND_TRIPS * distanceMs : 0;
+  const roundTripMs = keys.reduce((mostMs, { storageKey }) => Math.max(mostMs, phaseRoundTripMs(deps, storageKey)), 0);
+  const travelMs = travelMsAt(roundTripMs);
   return Math.floor(PATIENCE_MS * timeFactorOf(keys.length) + travelMs);
 }
 

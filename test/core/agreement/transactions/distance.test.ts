@@ -74,6 +74,39 @@ test("the locks of a dead coordinator are still dropped between distant regions"
   assert.equal(kindOf(cluster.transact("n2", { writes: writesOf("2"), timeoutMs: 4000 })), "ok");
 });
 
+/** Two replicas are 2 ms apart, and n3 is 300 ms away from both. */
+function withFarReplica(): Regions {
+  const cluster = new Regions(2);
+  cluster.network.distanceMs = (...ends) => (ends.includes("n3") ? 150 : 1);
+  cluster.run(30_000);
+  return cluster;
+}
+
+test("a far third replica does not prolong the wait for a near coordinator that has died", () => {
+  const cluster = withFarReplica();
+  const lockedKey = () => cluster.states().find(({ node, slot }) => node === "n2" && slot?.kind === "lock")?.key;
+  cluster.begin("n1", { writes: writesOf("1") });
+  cluster.runUntil(() => lockedKey() !== undefined);
+  cluster.crash("n1");
+  cluster.start("n1");
+  const beganMs = cluster.clock.nowMs();
+  assert.equal(kindOf(cluster.put("n2", lockedKey() as string, "2")), "ok");
+  assert.ok(cluster.clock.nowMs() - beganMs < 1600);
+});
+
+test("the near replicas wait for a living attempt of the far third one", () => {
+  const cluster = withFarReplica();
+  const outcomes: TransactOutcome[] = [];
+  cluster.begin(
+    "n3",
+    { writes: writesOf("1"), checks: [{ ...keyOf("d"), condition: { kind: "absent" } }] },
+    (outcome) => outcomes.push(outcome),
+  );
+  cluster.run(200);
+  assert.equal(kindOf(cluster.put("n1", "b", "2", { timeoutMs: 4000 })), "ok");
+  assert.deepEqual([outcomes.map(kindOf), cluster.total("murmur_transaction_conflicts_total")], [["ok"], 0]);
+});
+
 test("the first commit under a caller's own name asks for no earlier outcome", () => {
   const table = [
     [{}, 2],
