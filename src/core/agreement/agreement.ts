@@ -37,7 +37,6 @@ import { hasWaitingChange, type Lock, type Slot } from "../crdt/agreement/slot.j
 import { highestTimeUs, isEmptyContext, lastStampOf } from "../crdt/causal-context.js";
 import type { Expiry } from "../crdt/operation.js";
 import { compareStamps, type Stamp } from "../crdt/stamp.js";
-import { isSlowLink } from "../jobs/distance.js";
 import type { NodeId } from "../ports.js";
 import type { CachedValue } from "../replica/packed/collection-cache.js";
 import { bucketIn } from "../replica/storage-keys.js";
@@ -50,7 +49,7 @@ import type { AgreedDeps, NodeAgreement } from "./agreed-deps.js";
 import { REFUSAL_DETAILS, unmetText } from "./agreed-rules.js";
 import { ForwardedProposal, type ProposalEnd, READING, withConnectedReplicas } from "./forwarded-proposal.js";
 import { readOf, withKnownValue } from "./known-value.js";
-import type { Purpose } from "./last-proposers.js";
+import { type Purpose, purposeOfWrite } from "./last-proposers.js";
 import { acceptorsOf, latestOf } from "./proposer.js";
 import { idFromVersion } from "./restamp.js";
 import { touchRefusal } from "./touch.js";
@@ -369,7 +368,7 @@ class AgreedWrite {
     this.deps.hybridClock.tick(aboveUs, (version) => {
       if (version === undefined)
         return this.fail("disk-full", "this node cannot give the write a timestamp, because its disk is full");
-      const purpose: Purpose = this.request.id !== undefined || this.hasFarReplicas ? "write" : "write-without-id";
+      const purpose = purposeOfWrite(this.deps, this.place.storageKey);
       if (this.needsId(purpose)) this.wanted = { ...this.wanted, id: idFromVersion(version) };
       const { wanted, request, time } = this;
       const order = { wanted, version, level: request.level, timeoutMs: time.remainingMs, purpose };
@@ -383,22 +382,13 @@ class AgreedWrite {
   }
 
   /**
-   * Whether it pays to give a write an id, so that any replica can propose it. An id takes room in each state of the key for
-   * a while, which costs more than the way to a first replica that is near.
-   */
-  private get hasFarReplicas(): boolean {
-    const { clusterVersion, roundTripMsTo } = this.deps;
-    return this.place.replicas.some(({ node }) => isSlowLink(roundTripMsTo(node))) && clusterVersion.has(13);
-  }
-
-  /**
    * Without an id, a write that a second proposer outbids may never learn its outcome. Where rivals are rare, a plain
    * delete gets none, because with one it would leave a tombstone for each key that does not exist.
    */
   private needsId(purpose: Purpose): boolean {
     const { id, op, condition } = this.wanted;
     if (id !== undefined) return false;
-    if (purpose === "write") return true;
+    if (purpose === "far-write") return true;
     if (op?.kind === "delete" && condition.kind === "always") return false;
     const { self, ring, agreement, replicaLag } = this.deps;
     // Coordinators do not all notice a lag at the same moment.

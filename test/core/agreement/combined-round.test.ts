@@ -46,7 +46,8 @@ function withStaleReplica(keys = [HOT], options: Partial<SimClusterOptions> = {}
   const cluster = new BusyCluster(options);
   const [stale, second, third] = cluster.owners;
   cluster.network.partition([[stale], [second, third]]);
-  for (const key of keys) assert.ok(cluster.put(second, key, "first", { id: idOf(1) }).ok);
+  // Only a transaction of several keys does not go to their first replica.
+  assert.ok(cluster.transact(second, { writes: [...keys, "other"].map((key) => putOf(key, "first")) }).ok);
   cluster.run(30);
   cluster.network.heal();
   assert.ok(cluster.states().every(({ node }) => node !== stale));

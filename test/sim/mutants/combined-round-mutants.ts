@@ -168,8 +168,8 @@ export const COMBINED_ROUND_MUTANTS: readonly DirectedMutant[] = [
     edits: [
       {
         file: "core/agreement/agreement.js",
-        find: 'if (purpose === "write")\n            return true;',
-        replace: 'if (purpose === "write")\n            return false;',
+        find: 'if (purpose === "far-write")\n            return true;',
+        replace: 'if (purpose === "far-write")\n            return false;',
       },
     ],
   },

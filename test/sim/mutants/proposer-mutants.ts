@@ -53,6 +53,12 @@ export const PROPOSER_MUTANTS: readonly DirectedMutant[] = [
     edits: [{ file: CHOICE, find: "!clusterVersion.has(13)", replace: "true" }],
   },
   {
+    name: "near-write-takes-over",
+    defect: "a single write outbids one without an idempotency key in a healthy datacenter",
+    killedBy: [FOLLOWING, "beside a put with one"],
+    edits: [{ file: CHOICE, find: 'purpose === "write" ? undefined : self', replace: "self" }],
+  },
+  {
     name: "outbid-writes-lack-ids",
     defect: "a takeover leaves the outcome of a single write unknown",
     killedBy: [FOLLOWING, "a takeover in its round"],

@@ -1,13 +1,17 @@
 /** Which replica proposes: what that saves, and that requests still get through when proposers meet or die. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { AgreedDeps } from "../../../../src/core/agreement/agreed-deps.js";
+import { READING } from "../../../../src/core/agreement/forwarded-proposal.js";
 import { acceptorsOf } from "../../../../src/core/agreement/proposer.js";
 import { keepersOf } from "../../../../src/core/agreement/tickets/request-ticket.js";
+import { lookAt } from "../../../../src/core/agreement/transactions/transaction-phase.js";
 import { locate } from "../../../../src/core/coordinator/locate.js";
 import { changeIdOf } from "../../../../src/core/coordinator/update.js";
 import { EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
 import type { Message } from "../../../../src/core/rpc/messages.js";
 import type { SimClusterOptions } from "../../../../src/sim/sim-cluster.js";
+import { RequestTime } from "../../../../src/util/request-time.js";
 import { Contention } from "./contention.js";
 import { keyOf, kindOf, putOf, QUORUM, TransactionCluster } from "./transaction-cluster.js";
 
@@ -47,6 +51,17 @@ class Scene extends TransactionCluster {
       assert.equal(kindOf(request()), "ok");
       this.run(50);
     });
+  }
+
+  /** Has a replica propose two writes in a row, as it does while the first replica lags. */
+  makeBusy(at: string, key: string): void {
+    for (let count = 0; count < 2; count++) {
+      const version = { timeUs: Math.floor(this.clock.wallMs() * 1000), actor: 1n };
+      const change = { ...READING, op: putOf(key, "1").op, storageKey: this.storageKeyOf(key), version };
+      const propose = { ...change, kind: "propose", isRepeated: false, timeoutMs: 2000 } as const;
+      this.outcomeOf((done) => void this.partsOf("n3").network.rpc.call(at, propose, 2000, done));
+      this.run(50);
+    }
   }
 
   commit(at: string, keys: readonly string[]) {
@@ -91,9 +106,8 @@ test("others follow the proposer of a busy key, until its first replica takes it
   const scene = new Scene();
   const [key] = scene.newKeys(1);
   const forwardedBy = (at: string) => scene.costOf(() => scene.put(at, key, "2", { id: scene.newId() })).forwarded;
-  assert.deepEqual(["n2", "n2", "n3", "n1", "n2"].map(forwardedBy), [0, 0, 1, 0, 1]);
-  scene.run(1000);
-  assert.equal(forwardedBy("n3"), 0);
+  scene.makeBusy("n2", key);
+  assert.deepEqual(["n2", "n3", "n1", "n2"].map(forwardedBy), [0, 1, 0, 1]);
 });
 
 test("within a datacenter, a write without an idempotency key goes to the first replica, and gets none", () => {
@@ -104,6 +118,48 @@ test("within a datacenter, a write without an idempotency key goes to the first 
     { forwarded: 1, prepares: 0 },
   );
   assert.ok(scene.states().every(({ known }) => known.count === 0));
+});
+
+type Note = (outcome: Parameters<typeof kindOf>[0]) => void;
+const RIVALS: Record<string, (scene: Scene, keys: [string, ...string[]], note: Note) => void> = {
+  "a put with one": (scene, [key], note) =>
+    scene.member("n2").write({ ...putOf(key, "2"), ...QUORUM, context: EMPTY_CONTEXT, id: scene.newId() }, note),
+  "a transaction of one key": (scene, [key], note) => scene.begin("n2", scene.callOn([key]), note),
+  "a transaction without one": (scene, keys, note) => scene.begin("n2", { writes: scene.callOn(keys).writes }, note),
+};
+
+for (const [name, beginRival] of Object.entries(RIVALS)) {
+  test(`within a datacenter, a write without an idempotency key learns its outcome beside ${name}`, () => {
+    for (let gapMs = -2; gapMs <= 1; gapMs += 0.25) {
+      const scene = new Scene({ seed: `${gapMs}`, partitions: 4 });
+      const keys = scene.newKeys(2);
+      const outcomes: string[] = [];
+      const note: Note = (outcome) => void outcomes.push(kindOf(outcome));
+      const write = { ...putOf(keys[0], "1", { condition: { kind: "absent" } }), ...QUORUM, context: EMPTY_CONTEXT };
+      scene.clock.after(3, () => scene.member("n1").write(write, note));
+      scene.clock.after(3 + gapMs, () => beginRival(scene, keys, note));
+      scene.runUntil(() => outcomes.length === 2);
+      assert.ok(!outcomes.includes("timeout"), `${gapMs} ms`);
+    }
+  });
+}
+
+test("beside a member of the previous release, the proposer is the one that this member would choose", () => {
+  const scene = new Scene({ isUpgraded: () => false });
+  const { writes } = scene.callOn(scene.newKeys(2));
+  assert.equal(scene.costOf(() => scene.transact("n2", { writes })).forwarded, 4);
+
+  const storageKey = scene.storageKeyOf(scene.newKeys(1)[0]);
+  const deps = scene.partsOf("n2").coordinators.single as AgreedDeps;
+  const look = () => scene.outcomeOf((done) => lookAt(deps, storageKey, new RequestTime(scene.clock, 100), done));
+  assert.equal(costIn(scene, look).forwarded, 1);
+
+  const keys = scene.newKeys(2);
+  const forwardedByPut = () => scene.costOf(() => scene.put("n1", keys[0], "2")).forwarded;
+  assert.equal(scene.commit("n2", keys).forwarded, 0);
+  assert.deepEqual([forwardedByPut(), forwardedByPut(), forwardedByPut()], [1, 1, 1]);
+  scene.run(3000);
+  assert.equal(forwardedByPut(), 0);
 });
 
 test("the validation of a check outbids nobody", () => {
@@ -148,7 +204,7 @@ test("a late message with a lower ballot, or a malformed one, does not change wh
   const keys = scene.newKeys(2);
   const storageKey = scene.storageKeyOf(keys[0]);
   const { lastProposers } = scene.partsOf("n1").agreement;
-  for (let count = 0; count < 2; count++) scene.put("n2", keys[0], "1", { id: scene.newId() });
+  scene.makeBusy("n2", keys[0]);
   lastProposers.observe("n3", { kind: "prepare", records: [{ storageKey, ballot: { timeUs: 1, actor: 1n } }] });
   lastProposers.observe("n3", {
     kind: "accept",
