@@ -3,7 +3,10 @@
  */
 
 import type { CoordinatorDeps } from "../coordinator/deps.js";
+import { storageKeyOf } from "../coordinator/locate.js";
+import type { Stamp } from "../crdt/stamp.js";
 import type { DynamoCore, NodeBasics } from "../dynamo-core.js";
+import { partitionIn, placementIn } from "../replica/storage-keys.js";
 import { AgreedCells } from "./agreed-cells.js";
 import type { NodeAgreement } from "./agreed-deps.js";
 import { AGREEMENT, proposeRead, settle } from "./agreement.js";
@@ -13,11 +16,13 @@ import { consensusDepsOf } from "./consensus-deps.js";
 import { ExpirySweep } from "./expiry-sweep.js";
 import { LastProposers } from "./last-proposers.js";
 import { withLateMerges } from "./late-merges.js";
+import { acceptorsOf } from "./proposer.js";
 import { Tickets } from "./tickets/tickets.js";
 import { BackupHold } from "./transactions/backup-hold.js";
 import { ClosedBuckets } from "./transactions/closed-buckets.js";
 import { FirstKeyLooks } from "./transactions/lock-passing.js";
 import { ownStateIn } from "./transactions/own-records.js";
+import type { TransactionKey } from "./transactions/transaction-api.js";
 import { Transactions } from "./transactions/transactions.js";
 
 /**
@@ -34,6 +39,8 @@ export interface AgreementDeps extends Pick<NodeAgreement, "lastProposers" | "ba
   readonly upkeep: AgreementUpkeep;
   readonly expirySweep: ExpirySweep;
   readonly closedBuckets: ClosedBuckets;
+  /** See `NodeApi.probableVersionOf`. */
+  readonly probableVersionOf: (key: TransactionKey) => Stamp | undefined;
 }
 
 /** This is made before the coordinators, which carry it, and all the rest of agreement after them. */
@@ -76,12 +83,19 @@ export function openAgreement(core: DynamoCore, agreement: NodeAgreement): Agree
   };
   const tickets = new Tickets(single, { rpc: network.rpc, others, isConnected: single.isConnected });
   const stateHere = (storageKey: Uint8Array) => ownStateIn(world.storage, storageKey);
+  const probableVersionOf = (key: TransactionKey) => {
+    const storageKey = storageKeyOf(single, key);
+    const isReplica = acceptorsOf(ring, storageKey).prepareSet.includes(core.self);
+    const isReady = isReplica && readiness.isReady(placementIn(storageKey), partitionIn(storageKey, ring.partitions));
+    return isReady ? stateHere(storageKey)?.version : undefined;
+  };
   const closedBuckets = new ClosedBuckets(background);
   core.derived.add(closedBuckets);
   return {
     agreedCells,
     closedBuckets,
     lastProposers,
+    probableVersionOf,
     tickets,
     transactions: new Transactions({ ...single, tickets, stateHere }),
     backupHold,

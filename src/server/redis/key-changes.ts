@@ -83,7 +83,7 @@ type Replies = (Reply[] | undefined)[];
 export class KeyChanges {
   readonly claims: KeyClaims;
   readonly slices: TimeSlices = new TimeSlices();
-  private readonly lastVersions = new LastVersions();
+  private readonly lastVersions: LastVersions;
   private readonly largeKeys: LargeKeyWarnings;
 
   constructor(
@@ -93,6 +93,7 @@ export class KeyChanges {
   ) {
     const { meter, log } = edge;
     this.claims = new KeyClaims(edge.node.pubsub, edge.limits, "turns on keys");
+    this.lastVersions = new LastVersions(edge.node);
     this.largeKeys = new LargeKeyWarnings({ meter, log, clock: { nowMs: () => performance.now() } });
   }
 
@@ -112,7 +113,7 @@ export class KeyChanges {
     if (write !== undefined) this.refuseIfLate(epoch);
     const isAgreed = target.kind === "agreed";
     const overwrites = isAgreed && jobs.every(isBlind);
-    const last = overwrites ? this.lastVersions.of(target.id) : undefined;
+    const last = overwrites ? this.lastVersions.of(target) : undefined;
     const unread = last && (await this.tryUnread(target, jobs, last));
     if (unread !== undefined) return unread;
 

@@ -1,11 +1,15 @@
 /**
- * The versions that this node has seen last of exact keys, so that a plain SET need not read its key first.
+ * The versions that this node has seen last of exact keys, as a coordinator or as a replica, so that a plain SET need not
+ * read its key first.
  *
  * A SET needs no old value, but it must not replace one that was written after its client gave up
  * (core/coordinator/passed-write.ts). So it stays conditional. If the version from here is outdated, the write is refused,
  * and the SET reads the key after all.
  */
-import type { Context } from "../../core/crdt/causal-context.js";
+import { contextOf } from "../../core/crdt/agreement/agreed.js";
+import { type Context, highestTimeUs } from "../../core/crdt/causal-context.js";
+import type { NodeApi } from "../../core/node/node-api.js";
+import type { Target } from "./keyspace.js";
 
 /** When so many keys are known, all are forgotten. A cache or a session store sets a key soon after it has read it. */
 const KEYS_MAX = 10_000;
@@ -15,9 +19,15 @@ const SHARED = "shared";
 export class LastVersions {
   private readonly byId = new Map<string, Context | typeof SHARED>();
 
-  of(id: string): Context | undefined {
+  constructor(private readonly node: Pick<NodeApi, "probableVersionOf">) {}
+
+  of({ id, bucket, key }: Target): Context | undefined {
     const known = this.byId.get(id);
-    return known === SHARED ? undefined : known;
+    if (known === SHARED) return undefined;
+    // The record follows the writes of other nodes, but may get this node's own write only after the response.
+    const stored = this.node.probableVersionOf({ bucket, key });
+    const isLater = stored !== undefined && (known === undefined || stored.timeUs > highestTimeUs(known));
+    return isLater ? contextOf(stored) : known;
   }
 
   onRead(id: string, context: Context): void {

@@ -67,6 +67,22 @@ test("with three replicas, a write of an idle key takes one round trip, and a co
   }
 });
 
+test("a write under the version of a replica's own record, as a Redis SET makes it, takes one round trip", () => {
+  const cluster = new Regions(200, { nodes: 4, spares: 1 });
+  const [absent, present, large] = [cluster.newKey("n2"), cluster.newKey("n2"), cluster.newKey("n2")];
+  cluster.put("n1", present, "0");
+  cluster.put("n1", large, "0".repeat(70_000));
+  cluster.run(31_000);
+  const versionAt = (node: string, key: string) => cluster.member(node).probableVersionOf(keyOf(key));
+  assert.deepEqual([versionAt("n4", absent), versionAt("n2", large)], [undefined, undefined]);
+  for (const key of [absent, present]) {
+    const version = versionAt("n2", key);
+    assert.ok(version !== undefined);
+    const set = () => cluster.put("n2", key, "1", { condition: { kind: "unchanged", version } });
+    assert.equal(cluster.roundTripsOf(set), 1);
+  }
+});
+
 test("one write that has just been made elsewhere does not keep a key from being idle", () => {
   const cluster = new Regions();
   const keys = [cluster.newKey("n2"), cluster.newKey("n2")];
