@@ -325,6 +325,28 @@ test("options without a value, and values that ask for nothing, are not refused"
   await db.batch({ reads: [spread(ITEM, shared)], writes: [spread({ ...ITEM, value: 1 }, shared)] }, shared);
 });
 
+test("a field of a result is refused where it may be meant as a selection or a condition", async () => {
+  const bucket = db.bucket("b");
+  const calls: ((options: never) => Promise<unknown>)[] = [
+    (options) => bucket.delete("k", options),
+    (options) => bucket.deleteAll(spread({ prefix: "p" }, options)),
+    (options) => bucket.deleteCells("k", options),
+    (options) => bucket.deleteAllCells("k", options),
+    (options) => bucket.clearCells("k", options),
+    (options) => bucket.removeFrom("k", "a", options),
+    (options) => db.batch({ writes: [spread({ ...ITEM, delete: true }, options)] }),
+    (options) => bucket.index("i").find(options),
+  ];
+  for (const name of "failed deleted ok error changed found values versions keys items kind replicas".split(" ")) {
+    const refusal = { message: new RegExp(`unknown option "${name}"`) };
+    for (const call of calls)
+      for (const value of [true, false, null, ["a"]]) await assert.rejects(call({ [name]: value } as never), refusal);
+  }
+  await assert.rejects(bucket.put("k", 1, { versions: ["a"] } as never), /"versions"; did you mean version\?/);
+  for (const options of [{ merge: "never" }, { op: "a" }, { written: true }])
+    await assert.rejects(bucket.index("i").find(options as never), /unknown option/);
+});
+
 test("a refusal names the option to use, and rejects the promise", async () => {
   const bucket = db.bucket("b");
   const table: [Promise<unknown>, RegExp][] = [

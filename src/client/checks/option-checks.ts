@@ -79,7 +79,7 @@ const GET_MANY: Names<GetManyOptions> = { ...CALL, ...READING };
 const UPDATE: Names<UpdateOptions> = { ...CELL, contentType: true, ttl: true, expiresAt: true, ...PASSED_OPTIONS.put };
 const CREATE: Names<CreateOptions> = { ...UPDATE, idempotencyKey: true };
 const COMPARE: Names<CompareOptions & Pick<DeleteOptions, "ifVersion">> = { ...CREATE, version: true, ifVersion: true };
-const LOCK: Names<LockOptions> = { ttl: true, waitMs: true, signal: true };
+const LOCK: Names<LockOptions> = { ttl: true, waitMs: true, timeoutMs: true, signal: true };
 const PUT: Names<PutOptions> = { ...DELETE, ...UPDATE, ifAbsent: true };
 const CELLS: Names<CellSelection> = { from: true, to: true, prefix: true, ...CALL };
 const COUNT_CELLS: Names<CountCellsOptions> = { ...CELLS, hedge: true };
@@ -204,10 +204,14 @@ export const OPTION_NAMES = Object.fromEntries(
   Object.entries(TAKEN).map(([call, names]): [string, ReadonlySet<string>] => [call, new Set(Object.keys(names))]),
 ) as Readonly<Record<MethodName, ReadonlySet<string>>>;
 
-const OUR_NAMES: ReadonlySet<string> = new Set([...Object.values(TAKEN).flatMap(Object.keys), ...FURTHER_NAMES]);
+const OUR_OPTIONS: ReadonlySet<string> = new Set(Object.values(TAKEN).flatMap(Object.keys));
+const OUR_NAMES: ReadonlySet<string> = new Set([...OUR_OPTIONS, ...FURTHER_NAMES]);
 
-/** The meanings on which the result of a call depends. */
-export type Concerns = readonly Meaning[];
+/**
+ * The meanings on which the result of a call depends. With `anyField`, a name that is no option of these calls may be
+ * meant to select, whatever its value, as in `deleteAll({ prefix, failed: true })`.
+ */
+export type Concerns = readonly (Meaning | "anyField")[];
 
 const OF_READS: Concerns = ["level", "readLevel"];
 const OF_CONDITIONS: Concerns = ["condition", "absence", "fence", "idempotency"];
@@ -220,7 +224,7 @@ const OF_PUTS: Concerns = [...OF_WRITES, "expiry", "stamp", "context", "contentT
 /** The condition decides what these calls replace. So a context is harmless, as in the result of a read that is passed on. */
 const OF_CONDITIONAL_PUTS: Concerns = OF_PUTS.filter((meaning) => meaning !== "context");
 const OF_EDITS: Concerns = [...OF_WRITES, "expiry", "stamp"];
-const OF_REMOVALS: Concerns = [...OF_WRITES, ...OF_BOUNDS, "stamp", "context"];
+const OF_REMOVALS: Concerns = [...OF_WRITES, ...OF_BOUNDS, "stamp", "context", "anyField"];
 const OF_CELL_REMOVALS: Concerns = [...OF_REMOVALS, ...OF_SELECTIONS, "order", "limit"];
 /** An option of a client or of a bucket looks like a default for all their calls. A version or a fence is for one key only. */
 const OF_DEFAULTS: Concerns = [
@@ -255,7 +259,7 @@ export const CONCERNS = {
   keys: [...OF_PAGES, "key"],
   entries: [...OF_PAGES, "key", "cell", "siblings", "merging"],
   deleteAll: [...OF_REMOVALS, ...OF_SELECTIONS, "key", "readLevel", "limit"],
-  find: [...OF_PAGES, "merging"],
+  find: [...OF_PAGES, "siblings", "merging", "anyField"],
   range: [...OF_PAGES, "cell"],
   countCells: [...OF_READS, ...OF_SELECTIONS, "cell"],
   deleteCells: OF_CELL_REMOVALS,
@@ -363,11 +367,12 @@ function checkOther(call: MethodName, name: string, value: unknown, circumstance
   const meaning = asked === undefined ? undefined : meaningOf(name, asked);
   if (meaning !== undefined && concerns.includes(meaning) && !isMet?.(name, value, meaning)) throw refusal(meaning);
   if (value !== undefined && mayBeField(call, name)) throw refusal();
+  if ((value !== undefined || isOfCells) && !OUR_OPTIONS.has(name) && concerns.includes("anyField")) throw refusal();
 }
 
-/** Our names that values have as their fields too. */
+/** Our options that values have as their fields too. */
 const FIELD_NAMES: ReadonlySet<string> = new Set(
-  "value values key bucket token version priority cluster datacenter context contentType expiresAt stamp sort found deleted failed ok error changed".split(
+  "value key bucket token version priority cluster datacenter context contentType expiresAt stamp sort op delete follow reset written schema reads writes nodes".split(
     " ",
   ),
 );

@@ -9,7 +9,7 @@ const NAMES = {
   readLevel: "r",
   writeLevel: "w",
   absence: "ifAbsent",
-  condition: "version ifVersion ifExists checks",
+  condition: "version versions ifVersion ifExists checks",
   fence: "fence",
   expiry: "ttl expiresAt",
   stamp: "stamp",
@@ -47,7 +47,7 @@ const BY_NAME: ReadonlyMap<string, Meaning> = new Map(
 /** The fields of results, which programs pass on as options, and the options of the calls that are not on data. */
 export const FURTHER_NAMES: readonly string[] = [
   ...BY_NAME.keys(),
-  ..."found values siblings replicas plain ok error versions failed deleted lagMs receivers unreached".split(" "),
+  ..."found values siblings replicas plain ok error failed deleted lagMs receivers unreached".split(" "),
   ..."changed drain".split(" "),
 ];
 
