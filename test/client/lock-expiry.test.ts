@@ -32,3 +32,13 @@ test("the key of a lock never expires, although its client does not know of the 
   assert.deepEqual([found, expiresAt], [true, undefined]);
   await held.release();
 });
+
+test("timeoutMs limits the wait for a lock, unless waitMs is given", async (context) => {
+  const node = await startOneNode("buckets: { jobs: { writes: agreed } }");
+  context.after(() => node.stop());
+  const jobs = node.db.bucket("jobs");
+  await using _held = await jobs.lock("busy", { ttl: "1h" });
+  const options = { ttl: "1h", timeoutMs: 20, signal: AbortSignal.timeout(20_000) };
+  await assert.rejects(jobs.lock("busy", options), { code: "locked", message: /within 20 ms/ });
+  await assert.rejects(jobs.lock("busy", { ...options, waitMs: 40 }), { code: "locked", message: /within 40 ms/ });
+});

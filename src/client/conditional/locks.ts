@@ -74,10 +74,12 @@ export class Locks {
     checkOptions("lock", options);
     const { world } = this;
     const lease = { holder: newHolder(world), ttlMs: ttlOf(options) };
-    const { signal, waitMs: wait = Number.POSITIVE_INFINITY } = options;
-    const waitMs = inMs(wait, "waitMs");
+    const { signal } = options;
+    const limit = options.waitMs === undefined && options.timeoutMs != null ? "timeoutMs" : "waitMs";
+    const { [limit]: wait = Number.POSITIVE_INFINITY } = options;
+    const waitMs = inMs(wait, limit);
     if (typeof waitMs !== "number" || !(waitMs >= 0)) {
-      throw badRequest(`waitMs is a number of milliseconds, not ${JSON.stringify(waitMs)}`);
+      throw badRequest(`${limit} is a number of milliseconds, not ${JSON.stringify(waitMs)}`);
     }
     if (signal?.aborted) throw signal.reason;
     if (this.isClosed) throw closedError();

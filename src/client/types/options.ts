@@ -286,10 +286,12 @@ export interface LockOptions {
   readonly ttl: string | number | Duration;
   /**
    * How many milliseconds to wait while another client has it; then the call rejects with the code `locked`. 0: try once.
-   * Default: wait forever. The call also waits through an outage; if the time ends during one, it rejects with that
-   * error.
+   * Default: the call's `timeoutMs`, or else forever. The call also waits through an outage; if the time ends during
+   * one, it rejects with that error.
    */
   readonly waitMs?: number | Duration | undefined;
+  /** Limits the wait as `waitMs` does, if that is not given. The client's `timeoutMs` does not limit it. */
+  readonly timeoutMs?: number | Duration | undefined;
   /** An AbortSignal that ends the waiting. In `lead`, it also aborts the signal of the task. */
   readonly signal?: Abort | undefined;
 }
