@@ -34,6 +34,16 @@ const IN_PLACE: Schema = {
 };
 const AT = "2027-01-08T10:00:00.000Z";
 
+const ADMIN = { id: 1, admin: true };
+const RANKED = z.array(z.object({ rank: z.number() }));
+const byRank = <Item extends { rank: number }>(all: Item[]) => all.toSorted((a, b) => a.rank - b.rank);
+const NOTES = [
+  { rank: 1, note: "a" },
+  { rank: 2, note: "b" },
+];
+const reranked = (all: typeof NOTES) => all.map((each) => ({ ...each, rank: 20 / each.rank }));
+const RENAMING = USER.extend({ old: z.unknown().optional() }).transform(({ logins, old }) => ({ logins, name: old }));
+
 const TABLE: Readonly<Record<string, Row>> = {
   "a field that zod lacks": [ADA, USER, counted, ADA_AGAIN],
   "a field that valibot lacks": [ADA, v.object({ logins: v.number() }), counted, ADA_AGAIN],
@@ -47,7 +57,7 @@ const TABLE: Readonly<Record<string, Row>> = {
     ADA_AGAIN,
   ],
   "a field that the function removes": [ADA, USER, () => ({ logins: 1 }), { logins: 1 }],
-  "a field that the function changes": [ADA, USER, () => ({ logins: 0, address: null }), { logins: 0, address: null }],
+  "a field that the function changes": [ADA, USER, () => ({ logins: 0, address: null }), /strip value\.address of/],
   "a default": [ADA, USER.extend({ role: z.string().default("user") }), counted, { ...ADA_AGAIN, role: "user" }],
   "a field named __proto__": [
     JSON.parse('{"logins":0,"__proto__":1}'),
@@ -100,6 +110,109 @@ const TABLE: Readonly<Record<string, Row>> = {
     /value\.address/,
   ],
   "a text that is trimmed": [" a", z.string().trim(), (text: string) => text, /change value of/],
+  "a changed field that the schema catches": [
+    { age: 3 },
+    z.object({ age: z.number().optional().catch(undefined) }),
+    () => ({ age: "abc" }),
+    /strip value\.age of/,
+  ],
+  "a changed field that equals another": [
+    { logins: 0, role: "user", boss: { role: "admin" } },
+    USER,
+    (user: object) => ({ ...user, role: "admin" }),
+    /strip value\.role of/,
+  ],
+  "a changed field of an element": [[ADMIN], ITEMS, () => [{ id: 1, admin: 0 }], /strip value\[0\]\.admin of/],
+  "a changed field of a moved element": [
+    { items: [ADMIN] },
+    z.object({ done: ITEMS }),
+    () => ({ done: [{ id: 1, admin: 0 }] }),
+    /strip value\.done\[0\]\.admin of/,
+  ],
+  "new elements": [
+    [ADMIN],
+    ITEMS,
+    () => [{ id: 2, admin: 0 }, ADMIN, { ...ADMIN, id: 3 }],
+    [{ id: 2 }, ADMIN, { id: 3 }],
+  ],
+  "a new element beside a changed one": [
+    [{ ...ADMIN, rank: 1 }],
+    z.array(z.object({ id: z.number(), rank: z.number() })),
+    () => [
+      { ...ADMIN, rank: 2 },
+      { ...ADMIN, id: 2, rank: 3 },
+    ],
+    [
+      { ...ADMIN, rank: 2 },
+      { id: 2, rank: 3 },
+    ],
+  ],
+  "an output that is a Map": [
+    { a: 1 },
+    z.record(z.string(), z.number()).transform((all) => new Map(Object.entries(all))),
+    () => ({ a: 1, b: 2 }),
+    /value is a Map/,
+  ],
+  "records that the schema sorts": [NOTES, RANKED.transform(byRank), reranked, reranked(NOTES).toReversed()],
+  "records that the schema sorts and transforms": [
+    NOTES,
+    z.array(z.object({ rank: CENTS })).transform(byRank),
+    reranked,
+    /element gets value\[0\]\.note of/,
+  ],
+  "records that the schema sorts and fills": [
+    [{ rank: 1 }],
+    z.array(z.object({ rank: z.number(), n: z.number().default(0) })).transform(byRank),
+    (all: object[]) => [...all, { rank: 0 }],
+    [
+      { rank: 0, n: 0 },
+      { rank: 1, n: 0 },
+    ],
+  ],
+  "records that differ only in stripped fields": [
+    NOTES,
+    RANKED,
+    (all: object[]) => all.map((each) => ({ ...each, rank: 0 })),
+    NOTES.map((each) => ({ ...each, rank: 0 })),
+  ],
+  "records with ids and transformed new parts": [
+    NOTES,
+    z.array(z.object({ rank: z.number(), price: CENTS })),
+    (all: object[]) => all.map((each) => ({ ...each, price: 1 })),
+    NOTES.map((each) => ({ ...each, price: 100 })),
+  ],
+  "keys that the schema changes": [
+    { logins: 0, tags: { Foo: 1 } },
+    USER.extend({ tags: z.record(z.string().toLowerCase(), z.number()) }),
+    counted,
+    /change value\.tags\.Foo of/,
+  ],
+  "a field that the schema renames": [{ logins: 0, old: "Ada" }, RENAMING, counted, /change value\.old of/],
+  "an asynchronous rename": [{ logins: 0, old: 0 }, RENAMING.refine(async () => true), counted, /change value\.old of/],
+  "a default that equals a stripped field": [
+    { logins: 0, kind: "user" },
+    USER.extend({ role: z.string().default("user") }),
+    counted,
+    { logins: 1, kind: "user", role: "user" },
+  ],
+  "a BigInt that becomes a number with the same digits": [
+    { logins: 0, id: 1726275868403174100n },
+    USER.extend({ id: z.coerce.number() }),
+    counted,
+    /change value\.id of/,
+  ],
+  "large integers that the schema lacks": [
+    { logins: 0, id: 10n ** 18n, size: 1e18 },
+    USER,
+    counted,
+    { logins: 1, id: 10n ** 18n, size: 1e18 },
+  ],
+  "an instant without a fraction": [
+    { logins: 0, at: "2027-01-08T10:00:00Z" },
+    USER.extend({ at: z.string().transform(Temporal.Instant.from) }),
+    counted,
+    { logins: 1, at: AT },
+  ],
 };
 
 const WAYS = {

@@ -40,7 +40,7 @@ export class FunctionReads {
   /** What the function has read of a key, as it was before the function could change it. */
   formersOf(key: string): string[] {
     const decoded = ({ bytes, contentType }: Encoded) => decodeValue(bytes, contentType, this.useBigInt);
-    return (this.encoded.get(key) ?? []).map((each) => comparableOf(decoded(each)) as string);
+    return (this.encoded.get(key) ?? []).map((each) => comparableOf(decoded(each), this.useBigInt) as string);
   }
 
   /** Throws a BadRequestError if a value is the spread of bytes or text that were read. */

@@ -23,7 +23,7 @@ import type {
   WriteResult,
 } from "../types/options.js";
 import { instanceIn, shown, stepTo } from "./json.js";
-import { comparableOf, StoredParts } from "./stored-parts.js";
+import { type Conflict, comparableOf, type Doubt, StoredParts } from "./stored-parts.js";
 
 /** A long list may have an issue for each element. The message names the first ones, and the error's `cause` has all. */
 const NAMED_ISSUES_MAX = 5;
@@ -58,21 +58,42 @@ export class SchemaBucket extends ClientBucket {
     signal?: Abort,
     formers: readonly string[] = [],
   ): Result | Promise<Result> {
-    const storedParts = formers.length === 0 ? undefined : new StoredParts(value, formers);
-    const goOn = (result: SchemaResult<unknown>): Result => {
+    const storedParts = formers.length === 0 ? undefined : new StoredParts(value, formers, this.shared.useBigInt);
+    const goOn = (result: SchemaResult<unknown>): Result | Promise<Result> => {
       if (result.issues) throw schemaError(this.name, key, result.issues);
       const instance = instanceIn(result.value);
       if (instance !== undefined) {
         const remedy = `: value${instance}. Reads return plain JSON despite their type, and update passes that to the schema; let the schema output JSON, as z.iso.datetime() does`;
         warnOnce(`the schema of ${this.name} has an output that JSON cannot keep`, () => remedy);
       }
-      const kept = storedParts?.keptIn(result.value) ?? result;
-      if ("changed" in kept) throw changeError(this.name, key, kept.changed);
-      return use(kept.value);
+      const kept = storedParts?.keptIn(result.value) ?? { value: result.value };
+      if ("place" in kept) throw conflictError(this.name, key, kept);
+      const { doubt } = kept;
+      if (doubt === undefined) return use(kept.value);
+
+      const settle = (output: unknown): Result => {
+        const conflict = doubt.conflictIn(output);
+        if (conflict !== undefined) throw conflictError(this.name, key, conflict);
+        return use(kept.value);
+      };
+      const probed = this.probe(doubt);
+      if (!(probed instanceof Promise)) return settle(probed);
+      return FunctionScope.noteRequest(unlessAborted(signal, probed).then(settle));
     };
     const result = this.schema["~standard"].validate(value);
     if (!("then" in result)) return goOn(result);
     return FunctionScope.noteRequest(unlessAborted(signal, Promise.resolve(result)).then(goOn));
+  }
+
+  /** The schema's output for the probe, or a promise of it. A schema that needs the missing fields has none. */
+  private probe({ probe }: Doubt): unknown {
+    const outputOf = (result: SchemaResult<unknown>) => (result.issues ? undefined : result.value);
+    try {
+      const result = this.schema["~standard"].validate(probe);
+      return "then" in result ? Promise.resolve(result).then(outputOf, () => undefined) : outputOf(result);
+    } catch {
+      return undefined;
+    }
   }
 
   override async put(key: string, value: unknown, options?: PutOptions): Promise<WriteResult> {
@@ -110,7 +131,7 @@ export class SchemaBucket extends ClientBucket {
     if (typeof change !== "function") return super.update(key, change, options);
     const validChange = async (value: Value | undefined) => {
       // The function may change its argument.
-      const formers = value === undefined ? [] : [comparableOf(value) as string];
+      const formers = value === undefined ? [] : [comparableOf(value, this.shared.useBigInt) as string];
       const next = await change(value);
       // The update refuses a spread. The schema might strip its fields, and so hide that the value is lost.
       if (next === undefined || isSpreadOf(next, value)) return next;
@@ -143,10 +164,14 @@ export class SchemaBucket extends ClientBucket {
   }
 }
 
-function changeError(bucket: string, key: string, place: string): Error {
-  return badRequest(
-    `the schema of ${bucket} would change ${place} of the key ${shown(key)}, which the function has left as it was stored; change the key through a bucket whose schema leaves stored values as they are, or let the function return that part in another form`,
-  );
+function conflictError(bucket: string, key: string, { kind, place }: Conflict): Error {
+  const part = `${place} of the key ${shown(key)}`;
+  const complaints = {
+    changed: `would change ${part}, which the function has left as it was stored; change the key through a bucket whose schema leaves stored values as they are, or let the function return that part in another form`,
+    stripped: `would strip ${part}, a stored field to which the function has given a new content; let the schema accept that content, or let the function leave the field as it was or remove it`,
+    ambiguous: `changes several elements of a list, so it is unclear which element gets ${part}, a stored field that it strips; add the field to the schema, or give each element an id that the schema leaves as it is`,
+  };
+  return badRequest(`the schema of ${bucket} ${complaints[kind]}`);
 }
 
 function schemaError(bucket: string, key: string, issues: readonly SchemaIssue[]): BadRequestError {
