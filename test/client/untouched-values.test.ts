@@ -158,6 +158,16 @@ test("by default, each unsafe integer keeps its type, and an index has both spel
     .index("byLikes")
     .find({ from: 1e18, to: 1e18 + 128 });
   assert.deepEqual(items.map(({ sort }) => sort).sort(), ["digits", "exponent"]);
+
+  for (const client of [db, former]) {
+    const index = client.bucket("notes").index("byLikes");
+    const countOf = async (bounds: object) => (await index.find(bounds)).items.length;
+    assert.equal(await countOf({ from: 1e18, to: 2e18 }), 2);
+    assert.equal(await countOf({ from: 9e17, to: 1e18 }), 0);
+    assert.equal(await countOf({ from: 9e17, to: 1e18 + 128 }), 2);
+    assert.equal(await countOf({ from: 1e18 + 128, to: 2e18 }), 0);
+    await assert.rejects(countOf({ from: ROUND }), /an index compares numbers as doubles/);
+  }
 });
 
 /** JavaScript writes the double 1e18 with these digits. */
