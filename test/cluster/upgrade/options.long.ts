@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, mock, test } from "node:test";
 import { z } from "zod";
 import type { Bucket, MurmurClient, MurmurError } from "../../../src/client/client.js";
+import { eventually } from "../../eventually.js";
 import { type OneNode, startOneNode } from "../../one-node.js";
 import { moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
 
@@ -121,6 +122,12 @@ before(async () => {
   profiles: { type: map }
   rows: { type: row }
   quiet: { feed: true, indexes: { byId: [id] } }`);
+  // A query is rejected until the node has built the index.
+  const index = node.db.bucket("quiet").index("byId");
+  await eventually(
+    () => index.find({}).catch(() => undefined),
+    (page) => page !== undefined,
+  );
 });
 after(() => node.stop());
 
