@@ -1,9 +1,7 @@
+/** Tells one start of the machine from another, between which power may have been lost. */
 import { readFileSync } from "node:fs";
 
-/**
- * An id that changes with every start of the kernel. On systems without this file, it changes with every start of the
- * process.
- */
+/** On systems without this file, the id changes with every start of the process. */
 export function bootId(): string {
   try {
     return readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim();
