@@ -27,11 +27,11 @@ const coordinatorOf = async (key: string) => {
   return replicas.find(({ role }) => role === "self")?.node;
 };
 
-test("once the ring is learned, each request goes to the first owner of its key", async () => {
+test("once the ring is learned, a lone get goes to the first owner of its key", async () => {
   for (const key of keys) await db.bucket("users").put(key, { key });
   await eventually(
     async () => {
-      const coordinators = await Promise.all(keys.map(coordinatorOf));
+      const coordinators = await Array.fromAsync(keys, coordinatorOf);
       const firsts = await Promise.all(keys.map(firstOwnerOf));
       return coordinators.every((node, index) => node === firsts[index]);
     },

@@ -21,6 +21,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 const BLOCK_BYTES = 4096;
+/** The table of inodes begins within so many blocks. */
+const FIRST_BLOCKS = 64;
 const ROOM_MIB = 100;
 const DISK_MIB = 300;
 
@@ -108,18 +110,18 @@ export class LossyDisk {
     run("truncate", "-s", `${DISK_MIB}M`, image);
     const whenMade = "lazy_itable_init=0,lazy_journal_init=0,nodiscard";
     run("mkfs.ext4", "-q", "-F", "-b", `${BLOCK_BYTES}`, "-J", "size=4", "-E", whenMade, image);
-    this.writeJournal(image);
+    this.writeOwnBlocks(image);
     this.device = run("losetup", "-f", "--show", image).trim();
     run("mount", "-t", "ext4", this.device, this.mountedAt);
   }
 
-  /** Writes the blocks of the journal now, so that the file system itself always has room. */
-  private writeJournal(image: string): void {
+  /** Writes the blocks of the journal and of the first inodes now, so that the file system itself has room. */
+  private writeOwnBlocks(image: string): void {
     const file = openSync(image, "r+");
     const block = Buffer.alloc(BLOCK_BYTES);
     const extents = [...run("debugfs", "-R", "stat <8>", image).matchAll(/\(\d+-\d+\):(\d+)-(\d+)/g)];
     assert.ok(extents.length > 0, "the journal was not found");
-    for (const [, first, last] of extents) {
+    for (const [, first, last] of [...extents, ["", 0, FIRST_BLOCKS]]) {
       for (let number = Number(first); number <= Number(last); number++) {
         readSync(file, block, 0, BLOCK_BYTES, number * BLOCK_BYTES);
         writeSync(file, block, 0, BLOCK_BYTES, number * BLOCK_BYTES);
