@@ -2,8 +2,8 @@
 import { join } from "node:path";
 import { type NodeId, StorageDamage, type StoreEntry } from "../../../src/core/ports.js";
 import { ALL_RECORDS, stateOfRecord } from "../../../src/core/replica/storage-keys.js";
+import { connectReader } from "../../../src/machine/storage/open.js";
 import { openSnapshot } from "../../../src/machine/storage/redo/snapshot.js";
-import { loadSqlite } from "../../../src/machine/storage/sqlite-library.js";
 import { differingRecord } from "../../../src/sim/invariants.js";
 import type { TorturedCluster } from "./cluster.js";
 
@@ -36,8 +36,7 @@ function readableRows(dataDir: string): StoreEntry[] | undefined {
 }
 
 function rowsOf(dataDir: string): StoreEntry[] {
-  const Database = loadSqlite();
-  const database = new Database(join(dataDir, "store.db"), { readonly: true });
+  const database = connectReader(join(dataDir, "store.db"));
   try {
     return openSnapshot(database).entries.scan(
       ALL_RECORDS.from,

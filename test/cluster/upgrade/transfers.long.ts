@@ -45,6 +45,7 @@ test("transfers stay whole while a node is killed, and changes from the last rel
   for (const launch of [undefined, old]) {
     await someTransfers(bank, violations);
     await cluster.kill(node.id);
+    if (launch === old) assert.equal((await murmur(["upgrade-store", node.id, "--config", cluster.file])).code, 0);
     node.launch = launch;
     await cluster.start(node.id);
   }

@@ -107,9 +107,9 @@ export class UsedCluster {
       const suffix = `${++this.uses}-${node.id}`;
       await Promise.all(Object.entries(FEATURES).map(([name, feature]) => use(feature, `${name}-${suffix}`, door)));
     }
-    // A backup is made with the CLI of the oldest release that a node runs.
-    const oldest = this.nodes.some(({ launch }) => launch !== undefined) ? this.old.release : "ours";
-    await use(backups, `backups-${this.uses}`, await this.doorAt(this.nodes[0], oldest));
+    // A backup reads the stores, so it is made with the CLI of the newest release that a node of its host runs.
+    const newest = this.nodes.some(({ launch }) => launch === undefined) ? "ours" : this.old.release;
+    await use(backups, `backups-${this.uses}`, await this.doorAt(this.nodes[0], newest));
   }
 
   /**
