@@ -1,4 +1,6 @@
-/** Tells one start of the machine from another, between which power may have been lost. */
+/**
+ * Tells one start of the machine from another, between which power may have been lost.
+ */
 import { readFileSync } from "node:fs";
 
 /** On systems without this file, the id changes with every start of the process. */
