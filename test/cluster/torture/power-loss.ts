@@ -21,13 +21,14 @@ import {
   foldedFrames,
   frameBytesOf,
   framesOfLog,
+  INDEX_HEAD_BYTES,
   LOG_HEADER_BYTES,
   markOfIndex,
   redoNameOf,
   redoRecordsOf,
   saltsOfLog,
 } from "./log-files.js";
-import { readNote, readRedoNote } from "./synced.js";
+import { readNote, readRedoNote, writeNote } from "./synced.js";
 
 /** Disks lose whole blocks. */
 const BLOCK_BYTES = 512;
@@ -58,7 +59,10 @@ function damageWal(random: Random, dir: string, noteFile: string): number {
   if (!existsSync(file)) return 0;
   const log = readFileSync(file);
   if (log.length < LOG_HEADER_BYTES) return 0;
-  const durableBytes = LOG_HEADER_BYTES + durableFrames(log, indexFile, noteFile) * frameBytesOf(log);
+  const frames = durableFrames(log, indexFile, noteFile);
+  // The next process may die before it has an index, or has synced anything.
+  writeNote(noteFile, { salts: saltsOfLog(log), frames });
+  const durableBytes = LOG_HEADER_BYTES + frames * frameBytesOf(log);
   const endBytes = LOG_HEADER_BYTES + framesOfLog(log) * frameBytesOf(log);
   // The index is in memory, which a loss of power clears.
   rmSync(indexFile, { force: true });
@@ -88,6 +92,7 @@ function durableFrames(log: Buffer, indexFile: string, noteFile: string): number
   const note = readNote(noteFile);
   const noted = note?.salts === salts ? note.frames : 0;
   const index = existsSync(indexFile) ? readFileSync(indexFile) : Buffer.alloc(0);
-  const isOfThisLog = index.length > 0 && markOfIndex(index).salts === salts;
+  // A process that is killed while it opens the store may leave an index of a few bytes.
+  const isOfThisLog = index.length >= INDEX_HEAD_BYTES && markOfIndex(index).salts === salts;
   return Math.max(noted, isOfThisLog ? foldedFrames(index) : 0);
 }

@@ -20,8 +20,7 @@ export function noteSyncs(noteFile: string): void {
   const openNote = (file: string) => fs.openSync(file, fs.constants.O_RDWR | fs.constants.O_CREAT);
   const notes = { wal: openNote(noteFile), redo: openNote(`${noteFile}.redo`) };
   const pathOf = (descriptor: number) => fs.readlinkSync(`/proc/self/fd/${descriptor}`);
-  const write = (note: number, name: string, count: number) =>
-    writeSync(note, `${name} ${String(count).padStart(10)}\n`, 0);
+  const write = (note: number, name: string, count: number) => writeSync(note, lineOf(name, count), 0);
   // Never closed: closing any descriptor of the index would release SQLite's locks on it.
   let index: number | undefined;
   let appended: RedoMark | undefined;
@@ -64,6 +63,15 @@ export function noteSyncs(noteFile: string): void {
 export function readNote(noteFile: string): LogMark | undefined {
   const [salts, frames] = wordsOf(noteFile);
   return salts === undefined || frames === undefined ? undefined : { salts, frames: Number(frames) };
+}
+
+export function writeNote(noteFile: string, { salts, frames }: LogMark): void {
+  fs.writeFileSync(noteFile, lineOf(salts, frames));
+}
+
+/** All lines have one length, so that each replaces the one before. */
+function lineOf(name: string, count: number): string {
+  return `${name} ${String(count).padStart(10)}\n`;
 }
 
 export function readRedoNote(noteFile: string): RedoMark | undefined {
