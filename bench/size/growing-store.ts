@@ -14,6 +14,7 @@ import { DEFAULT_LIMITS, type Limits } from "../../src/core/config/limits.js";
 import type { Content } from "../../src/core/crdt/lattice.js";
 import { register } from "../../src/core/crdt/register.js";
 import { encodeRecord, encodeStorageKey, orderedToken } from "../../src/core/replica/storage-keys.js";
+import { formatOf } from "../../src/machine/storage/format.js";
 import { connect, writeStore } from "../../src/machine/storage/open.js";
 import { Table } from "../../src/machine/storage/table.js";
 import { TEST_LIMITS } from "../../src/testing/options.js";
@@ -76,7 +77,7 @@ export async function growingMurmur(keep: Keep, checkout: string, shape: Shape):
   keep({ close: () => cluster.stop() });
   await profileCluster(keep, cluster);
   const folders = cluster.nodes.map(({ folder }) => folder);
-  const format = Number(pragmaIn(folders[0] as string, "user_version"));
+  const format = formatIn(folders[0] as string);
   const file = join(keep(temporaryFolder()).path, "store.db");
   writeStore(file, "WAL", (to) => to.pragma(`user_version = ${format}`), format);
   let filled = 0;
@@ -101,6 +102,11 @@ export async function growingMurmur(keep: Keep, checkout: string, shape: Shape):
       for (const folder of folders) pragmaIn(folder, "wal_checkpoint(PASSIVE)");
     },
   };
+}
+
+function formatIn(folder: string): number {
+  using store = connect(join(folder, "store.db"));
+  return formatOf(store);
 }
 
 function pragmaIn(folder: string, pragma: string): unknown {

@@ -39,6 +39,7 @@ const CASES: readonly (readonly [name: string, call: Call, gapMs: number, isShar
   ["rare puts", put, 250, false],
   ["batches at ONE", (db, key) => db.batch({ writes: [{ bucket: "b", key, value: 1 }], ...ONE }), 5, false],
   ["gets one after the other", get, 5, false],
+  ["the gets of a client with very many in flight", get, 0.02, false],
   ["gets at ONE", (db, key) => db.bucket("b").get(key, ONE), 0.25, false],
 ];
 

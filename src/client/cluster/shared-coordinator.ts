@@ -48,6 +48,7 @@ export class SharedCoordinator<Node extends Candidate = Endpoint> {
   private changes = 0;
   private lastWriteMs = Number.NEGATIVE_INFINITY;
   private lastBusyMs = Number.NEGATIVE_INFINITY;
+  private lastCrowdedMs = Number.NEGATIVE_INFINITY;
   private followUntilMs = Number.NEGATIVE_INFINITY;
   /** Each client begins with another node. */
   private firstTurn: number | undefined;
@@ -77,13 +78,17 @@ export class SharedCoordinator<Node extends Candidate = Endpoint> {
     return shared && withFirst(shared, replicas);
   }
 
-  /** As `forWrite`. Only a busy client gains by that, and the first replica is the likeliest to have the key cached. */
+  /**
+   * As `forWrite`, but only for a client that is busy and not crowded. With few reads there is nothing to share, and with
+   * many each node has enough. The first replicas then use the disks and the caches of all nodes.
+   */
   forRead(replicas: readonly Node[]): readonly Node[] {
     const nowMs = this.world.nowMs();
     let pending = 0;
     for (const node of this.known.nodes) pending += node.pending;
     if (pending >= BUSY_PENDING_MIN) this.lastBusyMs = nowMs;
-    if (nowMs - this.lastBusyMs > PAUSE_MS) return replicas;
+    if (pending >= PENDING_MAX) this.lastCrowdedMs = nowMs;
+    if (nowMs - this.lastBusyMs > PAUSE_MS || nowMs - this.lastCrowdedMs <= PAUSE_MS) return replicas;
     return withFirst(this.sharedAmong(replicas, hasRoomForKey, nowMs), replicas);
   }
 
