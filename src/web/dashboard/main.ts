@@ -49,7 +49,6 @@ function Dashboard(): VNode {
   const headline = trouble === undefined ? headlineOf(live, nodes) : lostHeadline(self);
   const end = html`
     <span class="hidden" role="status">${headline.title}</span>
-    <a class="verdict ${headline.level}" href="#/">${headline.title}</a>
     <span class="wide-only">as <b class="mono">${self}</b> sees it</span>
     ${hasToken() && html`<button type="button" class="plain" onClick=${() => useToken("")}>Forget token</button>`}
   `;
@@ -64,6 +63,7 @@ function Dashboard(): VNode {
     screens: screensOf(live, nodes, headline, trouble !== undefined),
     links: PLAYGROUND,
     end,
+    secondRow: html`<a class="verdict ${headline.level}" href="#/">${headline.title}</a>`,
     notice,
   });
 }

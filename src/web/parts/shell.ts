@@ -31,6 +31,8 @@ interface ShellProps {
   readonly links?: readonly { readonly name: string; readonly href: string }[];
   /** What is shown at the right end of the bar. */
   readonly end?: ComponentChildren;
+  /** A second row of the bar, for words that need the whole width. */
+  readonly secondRow?: ComponentChildren;
   /** A notice that is shown below the bar, on all screens. */
   readonly notice?: ComponentChildren;
 }
@@ -42,7 +44,7 @@ export function linkTo(...parts: readonly string[]): string {
   return `#/${parts.map(encodeURIComponent).join("/")}`;
 }
 
-export function Shell({ title, screens, links = [], end, notice }: ShellProps): VNode {
+export function Shell({ title, screens, links = [], end, secondRow, notice }: ShellProps): VNode {
   const main = useRef<HTMLElement>(null);
   const [hash, setHash] = useState(location.hash);
   const [error, forgetError] = useErrorBoundary(reportError);
@@ -77,6 +79,7 @@ export function Shell({ title, screens, links = [], end, notice }: ShellProps): 
         ${links.map(({ name, href }) => html`<a href=${href}>${name}</a>`)}
       </nav>
       <div class="end">${end}${h(ThemeButton, {})}</div>
+      ${secondRow}
     </header>
     <div role="status">${notice && html`<p class="notice">${notice}</p>`}</div>
     <main ref=${main} tabindex="-1">
