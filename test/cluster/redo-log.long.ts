@@ -64,10 +64,14 @@ test("a node whose log is gone begins a new incarnation, and gets its writes fro
 test("a lone node whose store cannot take its log starts, and keeps those writes through a rebuild", async (context) => {
   const { cluster, file, putAll, assertValue, untilMetric } = await start(context, 1);
   await putAll(KEYS, ".".repeat(100));
+  let warmUpPuts = 0;
   // The kill has to come before SQLite's commit, which a busy machine may prevent.
   await eventually(async () => {
     await cluster.kill("n1", "SIGTERM");
     await cluster.start("n1");
+    // A start is followed by synced writes of the cluster log, which take all earlier writes into SQLite's commit.
+    warmUpPuts += 20;
+    for (let put = 0; put < warmUpPuts; put++) await putAll(["warm-up"]);
     const text = ` new ${Date.now()}`;
     await putAll(["key-150"], text);
     await cluster.kill("n1");
