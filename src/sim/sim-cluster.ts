@@ -28,6 +28,7 @@ import { computeLayout, isRefusal, type Layout, partitionOf } from "../core/ring
 import { layoutSpecOf } from "../core/ring/ring.js";
 import { firstTopology, type Topology } from "../core/ring/topology.js";
 import { assert } from "../util/assert.js";
+import { type Distances, distanceMsBetween } from "../util/distances.js";
 import { tokenOf } from "../util/hash.js";
 import { AGREED_BUCKET, keyOf } from "./cells.js";
 import { type ClockError, type NodeClock, SimClock } from "./clock.js";
@@ -49,7 +50,7 @@ export interface SimClusterOptions {
   /** Datacenter and rack of the nodes by index; all in dc1, each in its own rack, by default. */
   readonly place?: (index: number) => { datacenter: string; rack: string };
   /** How long a packet takes from one datacenter to another, in milliseconds. 0 by default. */
-  readonly distanceMs?: number;
+  readonly distanceMs?: Distances;
   readonly bucket?: Partial<BucketConfig>;
   /** More buckets, each named after its type; `row of counter`: rows with counters as cells. */
   readonly types?: readonly string[];
@@ -120,7 +121,7 @@ export class SimCluster {
     this.ids = this.config.nodes.map(({ id }) => id);
     const datacenters = new Map(this.config.nodes.map(({ id, datacenter }) => [id, datacenter]));
     this.network.distanceMs = (from, to) =>
-      datacenters.get(from) === datacenters.get(to) ? 0 : (options.distanceMs ?? 0);
+      distanceMsBetween(options.distanceMs ?? 0, datacenters.get(from) ?? "", datacenters.get(to) ?? "") ?? 0;
     for (const id of this.ids) {
       const disk = new SimDisk(this.config.durability === "os");
       this.nodes.set(id, { disk, meter: new SimMeter(), bootId: 1, starts: 0, running: undefined });

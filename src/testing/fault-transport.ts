@@ -26,15 +26,15 @@ export interface Faults {
   /** Nodes from which this one gets nothing. */
   readonly cutFrom: readonly NodeId[];
   readonly slowness: Slowness;
-  /** The delay of all frames to nodes of other datacenters. */
-  readonly distance: { readonly to: readonly NodeId[]; readonly delayMs: number };
+  /** The delay of all frames to each node of another datacenter. */
+  readonly distances: readonly { readonly to: NodeId; readonly delayMs: number }[];
 }
 
 export const NO_FAULTS: Faults = {
   cutTo: [],
   cutFrom: [],
   slowness: { percent: 0, delayMs: 0 },
-  distance: { to: [], delayMs: 0 },
+  distances: [],
 };
 
 interface DelayedFrame {
@@ -99,8 +99,8 @@ export class FaultTransport implements Transport {
   }
 
   private delayMsTo(to: NodeId): number {
-    const { slowness, distance } = this.faults;
+    const { slowness, distances } = this.faults;
     const isLate = slowness.percent > 0 && fraction(this.random) * 100 < slowness.percent;
-    return (isLate ? slowness.delayMs : 0) + (distance.to.includes(to) ? distance.delayMs : 0);
+    return (isLate ? slowness.delayMs : 0) + (distances.find((each) => each.to === to)?.delayMs ?? 0);
   }
 }

@@ -16,8 +16,15 @@ import type {
   LevelSettings,
   RedisSettings,
 } from "../core/config/bucket-settings.js";
-import { type ClusterConfig, type Durability, REDIS_BUCKET, type Replication } from "../core/config/cluster.js";
+import {
+  type ClusterConfig,
+  type Durability,
+  type NodeConfig,
+  REDIS_BUCKET,
+  type Replication,
+} from "../core/config/cluster.js";
 import type { Limits } from "../core/config/limits.js";
+import { type Distances, distanceMsBetween } from "../util/distances.js";
 import { foreignSetting } from "../util/foreign-settings.js";
 import { isObject } from "../util/json-value.js";
 import { nearestName, TIMER_MS_MAX } from "../util/text.js";
@@ -36,8 +43,11 @@ export interface ClusterOptions extends ClusterSettings {
   readonly tokens?: TokenRoles | undefined;
   /** Called with each line of the nodes' logs. Default: only errors show the last lines. */
   readonly log?: ((line: string) => void) | undefined;
-  /** The additional delay of a message to another datacenter, one way, in milliseconds. Default: 0. */
-  readonly distanceMs?: number | undefined;
+  /**
+   * The additional delay of a message to another datacenter, one way, in milliseconds. It is one number, or one for each
+   * pair, such as `{ us: { eu: 35, ap: 70 }, eu: { ap: 110 } }`. Default: 0.
+   */
+  readonly distanceMs?: Distances | undefined;
   /** The time for each command, such as `start` or `heal`, in milliseconds. Default: 30,000. */
   readonly deadlineMs?: number | undefined;
 }
@@ -64,7 +74,10 @@ const OPTIONS: Readonly<Record<keyof ClusterOptions, Rule>> = {
   ],
   tokens: ["roles by name, such as { shop: ['read', 'write:carts'] }", isObject],
   log: ["a function that takes a line", (value) => typeof value === "function"],
-  distanceMs: DELAY,
+  distanceMs: [
+    `${DELAY[0]}, or those of each pair of datacenters, such as { us: { eu: 35 } }`,
+    (value) => isObject(value) || DELAY[1](value),
+  ],
   deadlineMs: [
     `milliseconds, more than 0 and at most ${TIMER_MS_MAX}`,
     (value) => isNumber(value, 0, TIMER_MS_MAX) && value !== 0,
@@ -91,10 +104,24 @@ export function checkOptions(options: ClusterOptions): void {
     if (value !== undefined) expect(name, value, rule);
   }
   if (options.config !== undefined) expect("buckets", options.buckets ?? {}, ["buckets by name", isObject]);
+  for (const [from, delays] of Object.entries(options.distanceMs ?? 0)) {
+    expect(`distanceMs.${from}`, delays, ["milliseconds by datacenter, such as { eu: 35 }", isObject]);
+    for (const [to, delayMs] of Object.entries(delays as object)) expect(`distanceMs.${from}.${to}`, delayMs, DELAY);
+  }
   const count = typeof options.nodes === "object" ? options.nodes.length : (options.nodes ?? 0);
   expect("nodes", count, [`at most ${NODES_MAX}, because each is a process`, () => count <= NODES_MAX]);
   if (typeof options.nodes !== "object") return;
   for (const [index, node] of options.nodes.entries()) expect(`nodes[${index}]`, node, NODE);
+}
+
+/** A pair without a distance is refused, because a misspelt name would make a far datacenter a near one. */
+export function checkDistances(distances: Distances, nodes: readonly NodeConfig[]): void {
+  const datacenters = new Set(nodes.map(({ datacenter }) => datacenter));
+  for (const from of datacenters) {
+    const to = datacenters.values().find((other) => distanceMsBetween(distances, from, other) === undefined);
+    if (to === undefined) continue;
+    throw new TypeError(`distanceMs: expected a delay for each pair of datacenters, found none for ${from} and ${to}`);
+  }
 }
 
 /** Checks the argument of `add`. Its fields are checked as part of the cluster file. */

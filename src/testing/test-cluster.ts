@@ -28,6 +28,7 @@ import type { View } from "./node-messages.js";
 import {
   type ClusterOptions,
   type ClusterSettings,
+  checkDistances,
   checkNode,
   checkOptions,
   checkSlowness,
@@ -102,6 +103,7 @@ export class TestCluster implements AsyncDisposable {
     const { nodes = NODES, log = () => {}, deadlineMs: _, distanceMs = 0, tokens: roles, ...settings } = options;
     const written = roles === undefined ? undefined : writeTokens(folder, roles);
     const { file, config } = writeClusterFile(folder, nodeOptions(nodes), ports, settings, written?.file);
+    checkDistances(distanceMs, config.nodes);
     if (config.archive !== undefined) createRoot(config.archive.folder);
     const { [OWN_TOKEN]: token, ...tokens } = written?.tokens ?? {};
     this.tokens = tokens;
@@ -245,6 +247,25 @@ export class TestCluster implements AsyncDisposable {
     await this.applyFaults();
   }
 
+  /**
+   * Cuts a datacenter off from all others. Its nodes still reach each other, and clients reach them.
+   *
+   *     await cluster.isolate('eu')
+   */
+  async isolate(datacenter: string): Promise<void> {
+    this.expectRunning();
+    const isInside = (node: TestNode) => node.datacenter === datacenter;
+    const inside = this.testNodes.filter(isInside).map(({ id }) => id);
+    const outside = this.testNodes.filter((node) => !isInside(node)).map(({ id }) => id);
+    if (inside.length === 0 || outside.length === 0) {
+      const names = [...new Set(this.testNodes.map((node) => node.datacenter))].join(", ");
+      throw new TypeError(
+        `isolate: expected one of several datacenters, found ${datacenter}; the cluster has ${names}`,
+      );
+    }
+    await this.partition(inside, outside);
+  }
+
   /** Drops messages in one direction only: `to` gets nothing more from `from`. */
   async cut(from: Ids, to: Ids): Promise<void> {
     this.disconnect(from, to);
@@ -343,7 +364,9 @@ export class TestCluster implements AsyncDisposable {
     const all = [...kept.map(({ id, rack, datacenter }) => ({ id, rack, datacenter })), ...(added ? [added] : [])];
     const ports = [...kept.flatMap(({ http, peer }) => [http, peer]), ...addedPorts];
     try {
-      this.shared.config = writeClusterFile(this.folder, all, ports, this.settings, security.tokensFile).config;
+      const { config } = writeClusterFile(this.folder, all, ports, this.settings, security.tokensFile);
+      checkDistances(this.shared.distanceMs, config.nodes);
+      this.shared.config = config;
     } catch (error) {
       if (added !== undefined) this.writeFile();
       throw error;

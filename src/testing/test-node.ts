@@ -7,6 +7,7 @@ import { inspect } from "node:util";
 import type { NodeConfig } from "../core/config/cluster.js";
 import type { NodeId } from "../core/ports.js";
 import { hasTag } from "../machine/system/own-messages.js";
+import { type Distances, distanceMsBetween } from "../util/distances.js";
 import { type Faults, NO_FAULTS, type Slowness } from "./fault-transport.js";
 import { type JsonRequest, type JsonResponse, jsonRequest } from "./json-request.js";
 import {
@@ -50,7 +51,7 @@ export interface Shared extends Pick<StartMessage, "token"> {
   /** The cluster file. It changes with the members, and a node reads it at its start. */
   config: StartMessage["config"];
   readonly timeoutMs: number;
-  readonly distanceMs: number;
+  readonly distanceMs: Distances;
   readonly onLine: (line: string) => void;
   /** Called when a process has begun or ended. */
   readonly onPid: () => void;
@@ -234,9 +235,11 @@ export class TestNode implements ClusterNode {
 
   private get faults(): Faults {
     const { cutTo, cutFrom, slowness, shared } = this;
-    const far = shared.config.nodes.filter(({ datacenter }) => datacenter !== this.datacenter);
-    const distance = { to: far.map(({ id }) => id), delayMs: shared.distanceMs };
-    return { cutTo: [...cutTo], cutFrom: [...cutFrom], slowness, distance };
+    const distances = shared.config.nodes.flatMap(({ id, datacenter }) => {
+      const delayMs = distanceMsBetween(shared.distanceMs, this.datacenter, datacenter);
+      return delayMs ? { to: id, delayMs } : [];
+    });
+    return { cutTo: [...cutTo], cutFrom: [...cutFrom], slowness, distances };
   }
 
   private async ask(command: Command): Promise<Confirmation | undefined> {

@@ -95,7 +95,7 @@ test("a far client and far replicas have every kind of call, at a round trip of 
   const conditions = CONDITIONS.filter(({ hasEveryKind }) => hasEveryKind);
   const shares = conditions.map(({ route, layout, timeoutMs = 0 }) => ({
     client: route.kind === "link" ? (2 * route.delayMs) / timeoutMs : 0,
-    replicas: (2 * (layout.options.distanceMs ?? 0)) / timeoutMs,
+    replicas: (2 * Number(layout.options.distanceMs ?? 0)) / timeoutMs,
   }));
   assert.deepEqual(shares, [
     { client: 0.3, replicas: 0 },

@@ -89,12 +89,15 @@ describe("FaultTransport", () => {
 
   test("delays all frames to another datacenter, in addition to other delays", () => {
     const pair = new Pair();
-    const distance = { to: ["n2"], delayMs: 20 };
-    pair.one.faults = { ...NO_FAULTS, distance: { ...distance, to: ["n3"] } };
+    const distances = [
+      { to: "n3", delayMs: 90 },
+      { to: "n2", delayMs: 20 },
+    ];
+    pair.one.faults = { ...NO_FAULTS, distances: distances.slice(0, 1) };
     pair.send("near");
-    pair.one.faults = { ...NO_FAULTS, distance };
+    pair.one.faults = { ...NO_FAULTS, distances };
     pair.send("far");
-    pair.one.faults = { ...slow(100, 50), distance };
+    pair.one.faults = { ...slow(100, 50), distances };
     pair.send("far and late");
     pair.clock.runUntil(100);
     assert.deepEqual(pair.heard, [

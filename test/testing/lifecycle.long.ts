@@ -138,6 +138,12 @@ test("options that are not valid are refused before anything starts", async () =
     [{ deadlineMs: 0 }, /^deadlineMs: /],
     [{ deadlineMs: Number.POSITIVE_INFINITY }, /^deadlineMs: .* at most 2147483647, found Infinity$/],
     [{ distanceMs: "5" }, /^distanceMs: expected milliseconds from 0 .*, found '5'$/],
+    [{ distanceMs: { us: 5 } }, /^distanceMs.us: expected milliseconds by datacenter, .*, found 5$/],
+    [{ distanceMs: { us: { eu: -1 } } }, /^distanceMs.us.eu: expected milliseconds from 0 .*, found -1$/],
+    [
+      { nodes: ["us", "eu"].map((id) => ({ id, datacenter: id })), distanceMs: { us: { ue: 5 } } },
+      /^distanceMs: expected a delay for each pair of datacenters, found none for us and eu$/,
+    ],
     [{ limits: 5 }, /^limits: expected limits by name, .*, found 5$/],
     [{ partitions: () => 8 }, /^the options of startCluster are not valid:\npartitions: expected a power of two/],
     [[3], /^options: expected options such as/],
