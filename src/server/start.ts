@@ -27,6 +27,7 @@ import { PeerSettings } from "../core/membership/peer-settings.js";
 import { LiveConfig, peersOf, wishOf } from "../core/node/live-config.js";
 import { Node } from "../core/node/node.js";
 import type { Clock, Log, NodeId, Random, Storage, Transport, World } from "../core/ports.js";
+import { PREVIOUS_RELEASE } from "../core/previous-release.js";
 import { storedBuckets } from "../core/replica/buckets/stored-buckets.js";
 import { lastEndOf } from "../core/replica/hybrid-clock.js";
 import { startDelayMs } from "../core/replica/start-delay.js";
@@ -35,6 +36,7 @@ import type { Layout } from "../core/ring/layout.js";
 import { layoutSpecOf, replicationText } from "../core/ring/ring.js";
 import { StorageOpenError } from "../machine/storage/errors.js";
 import { realDirectory } from "../machine/storage/files.js";
+import { USUAL_FORMAT } from "../machine/storage/format.js";
 import { openStorage, type SqliteStorage } from "../machine/storage/storage.js";
 import { bootId } from "../machine/system/boot-id.js";
 import { Certificate } from "../machine/system/certificate.js";
@@ -464,7 +466,7 @@ class Starting {
       describe: () => {
         const storeBytes = statSync(storeFile, { throwIfNoEntry: false })?.size;
         const memoryBytes = process.memoryUsage.rss();
-        return { pid: process.pid, data, memoryBytes, ...connections(), storeBytes };
+        return { pid: process.pid, data, memoryBytes, ...connections(), storeBytes, ...this.wayBack() };
       },
       waitsFor: () => this.waitsFor(localNode),
       archive: () => this.archive?.status(),
@@ -473,8 +475,19 @@ class Starting {
       failingDisk: () => this.storage?.failingDisk,
       roomBytes: () => this.storage?.roomBytes,
       certificateEnds: () => this.certificate?.expiry,
+      certificateProblem: () => this.certificate?.problem,
       stopper: () => this.onStopRequest,
     };
+  }
+
+  private wayBack(): Pick<ProcessStatus, "storeFormat" | "previousRelease" | "canGoBack"> {
+    try {
+      const storeFormat = (this.storage as SqliteStorage).format;
+      return { storeFormat, previousRelease: PREVIOUS_RELEASE, canGoBack: storeFormat <= USUAL_FORMAT };
+    } catch {
+      // The rest of the status is needed most when the store cannot be read.
+      return {};
+    }
   }
 
   /** Why the node is not ready. Anybody may ask for it, so the settings that differ are named in the log only. */

@@ -1,6 +1,6 @@
 /** A cluster that `murmur init --hosts` has made runs, and goes on while its authority is replaced. */
 import assert from "node:assert/strict";
-import { readFileSync, writeFileSync } from "node:fs";
+import { copyFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { freePorts } from "../../src/testing/processes.js";
@@ -77,4 +77,11 @@ test("nodes on several hosts start, and take writes at ALL at each step of a new
     await run(["put", "users", "ada", `${step.length}`, "--consistency", "ALL"], { MURMUR_TOKEN });
     await Promise.all(others.map((node, index) => node.logs(RENEWED, (counts[index] as number) + 1)));
   }
+
+  const [, second, third] = HOSTS.map((host) => join(folder, "hosts", host, "tls")) as [string, string, string];
+  const certificateIn = (tls: string) =>
+    join(tls, readdirSync(tls).find((name) => /^(?!ca\.).*\.crt$/.test(name)) ?? "");
+  copyFileSync(certificateIn(third), certificateIn(second));
+  const status = async () => (await start(["status"], { MURMUR_TOKEN }, folder).ended).stdout.replace(/\s+/g, " ");
+  await eventually(status, (text) => /n2 could not load its new certificate.* does not belong to/.test(text));
 });

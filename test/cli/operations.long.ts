@@ -71,6 +71,21 @@ test("keys and repair tell a bucket that nobody knows, with the nearest name", a
   await three.stop();
 });
 
+test("info says that a node can go back only while no store has a format that the previous release refuses", async () => {
+  const formats = [9, 9, 9];
+  const three = await startThree((index, _request, response) => {
+    const storeFormat = formats[index] as number;
+    const process = { ...PROCESS, storeFormat, previousRelease: "0.12.0", canGoBack: storeFormat === 9 };
+    return reply(response, 200, { self: `n${index + 1}`, version: "0.13.0", uptimeMs: 0, rows: 0, process });
+  });
+  const info = async (...words: string[]) => (await murmur(["info", ...words, "--config", three.file])).stdout;
+  assert.match(await info(), /^n1 .* 9 +yes, to 0\.12\.0 /m);
+  formats[1] = 10;
+  assert.match(await info(), /^n1 .* 9 +no .*\nn2 .* 10 +no /m);
+  assert.equal(JSON.parse(await info("--json"))[0].canGoBack, false);
+  await three.stop();
+});
+
 test("info and drain find a node by its id, and say why they cannot", async () => {
   const three = await startThree((index, { method, path }, response) => {
     if (path === "/v1/drain")

@@ -137,6 +137,18 @@ test("each trouble has a level, a sentence that names the node, and a command", 
       /^The disks of n3 and n4 are getting/,
       "murmur buckets n3",
     ],
+    [
+      verdict({ n2: { ...ending(9, 900), certificateProblem: "it has expired; `murmur certs` renews it" } }),
+      "warning",
+      /^n2 could not load its new certificate, and keeps the old one \(it has expired/,
+      "murmur config check",
+    ],
+    [
+      verdict({ n2: { certificateProblem: "no key" }, n4: { certificateProblem: "no file" } }),
+      "warning",
+      /^n2 and n4 could not load their new certificates, and keep the old ones \(n2: no key\)/,
+      "murmur config check",
+    ],
     [verdict({ n2: ending(9, 900) }), "warning", /^The certificate of n2 expires on 2027-01-10/, "murmur certs"],
     [verdict({ n2: ending(-1, 900) }), "error", /^The certificate of n2 has expired on 2026-12-31/, "murmur certs"],
     [

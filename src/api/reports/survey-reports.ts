@@ -43,6 +43,7 @@ export const VITALS = CLUSTER.pick({
   slowDisk: true,
   failingDisk: true,
   certificateEnds: true,
+  certificateProblem: true,
   hints: true,
 })
   .extend({

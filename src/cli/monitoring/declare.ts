@@ -23,7 +23,7 @@ function addHealthCommands(program: Command, onExit: OnExit): void {
   const info = declare(
     program,
     "info",
-    "show version, uptime, process, memory and data directory of each node, or of one",
+    "show the version, process and data directory of each node, or of one, and whether it can go back a release",
     ["murmur info", "murmur info n2", "murmur info --json | jq '.[].pid'"],
   ).argument("[node]", "the id of a node (default: all nodes)");
   withClusterOptions(info).action(async (node, options) =>

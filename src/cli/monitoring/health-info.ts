@@ -4,7 +4,7 @@
  * `murmur status` differs: it shows what one node knows of the others, which may be seconds old.
  */
 
-import type { ClusterStatus } from "../../api/reports/reports.js";
+import type { ClusterStatus, ProcessStatus } from "../../api/reports/reports.js";
 import { askJson, type ClusterOptions, targetsOf } from "../connection/cluster.js";
 import {
   askTargets,
@@ -52,16 +52,37 @@ function diskMark(disk: "low" | "full"): string {
 
 export async function info(id: string | undefined, options: ClusterOptions): Promise<ExitCode> {
   const targets = id === undefined ? await targetsOf(options) : [await targetNamed(id, options)];
-  const responses = await askTargets(targets, 0, (node) => askJson<ClusterStatus>(node, "/v1/cluster"));
+  const responses = withCommonWayBack(await askTargets(targets, 0, (node) => askJson(node, "/v1/cluster")));
   if (options.json) {
     printJson(responses.map(infoOf));
     return exitCodeOfAll(responses);
   }
-  const heads = ["node", "version", "up for", "pid", "records", "memory", "connections", "data"];
+  const heads = [
+    "node",
+    "version",
+    "up for",
+    "pid",
+    "records",
+    "memory",
+    "connections",
+    "format",
+    "can go back",
+    "data",
+  ];
   const rows = responses.flatMap(({ status }) => (status === undefined ? [] : [infoRow(status)]));
-  print(table([heads, ...rows], [3, 4, 5, 6]));
+  print(table([heads, ...rows], [3, 4, 5, 6, 7]));
   sayFailures(responses);
   return exitCodeOfAll(responses);
+}
+
+/** A node whose store has a later format refuses peers of the previous release, so no other node can go back either. */
+function withCommonWayBack(responses: readonly ResponseOfNode<ClusterStatus>[]): ResponseOfNode<ClusterStatus>[] {
+  const isBarred = responses.some(({ status }) => status?.process.canGoBack === false);
+  return responses.map((response) => {
+    const { status } = response;
+    if (!isBarred || !status?.process.canGoBack) return response;
+    return { ...response, status: { ...status, process: { ...status.process, canGoBack: false } } };
+  });
 }
 
 function infoOf({ target, status, failure }: ResponseOfNode<ClusterStatus>): object {
@@ -71,7 +92,14 @@ function infoOf({ target, status, failure }: ResponseOfNode<ClusterStatus>): obj
 }
 
 function infoRow({ self, version, uptimeMs, rows, process }: ClusterStatus): string[] {
-  const { pid, memoryBytes, connections, data } = process;
+  const { pid, memoryBytes, connections, storeFormat, data } = process;
   const memory = `${grouped(memoryBytes / MIB)} MiB`;
-  return [self, version, span(uptimeMs), String(pid), grouped(rows), memory, grouped(connections), shown(data)];
+  const running = [span(uptimeMs), String(pid), grouped(rows), memory, grouped(connections)];
+  return [self, version, ...running, String(storeFormat ?? ""), wayBackText(process), shown(data)];
+}
+
+/** A node of the previous release does not tell. */
+function wayBackText({ canGoBack, previousRelease = "" }: ProcessStatus): string {
+  if (canGoBack === undefined) return "";
+  return canGoBack ? `yes, to ${shown(previousRelease)}` : "no";
 }

@@ -14,6 +14,7 @@ const TRY_AGAIN_MS = 60_000;
 export class Certificate {
   private current: TlsMaterial;
   private currentExpiry: CertificateExpiry;
+  private refusal: string | undefined;
   private readonly stopWatching: Cancel;
   /** Ends the trial of new files, or the wait for their next one. */
   private cancelTrial: Cancel = () => {};
@@ -38,6 +39,11 @@ export class Certificate {
 
   get expiry(): CertificateExpiry {
     return this.currentExpiry;
+  }
+
+  /** Why the files that are there now are not used, or undefined if they are. */
+  get problem(): string | undefined {
+    return this.refusal;
   }
 
   /** Calls `fn` with each new certificate. */
@@ -69,7 +75,7 @@ export class Certificate {
     const isWorse = trouble !== undefined && (await this.troubleOf(this.current)) === undefined;
     if (isCancelled) return;
     if (!isWorse) return this.adopt(material);
-    this.keepOld(`${trouble}; correct the files before this node restarts`);
+    this.keepOld(trouble);
     this.cancelTrial = this.clock.after(TRY_AGAIN_MS, () => void this.readAgain());
   }
 
@@ -83,10 +89,13 @@ export class Certificate {
   }
 
   private keepOld(reason: string): void {
-    this.log.warn(`the new certificate is not used, and the old one stays: ${reason}`);
+    this.refusal = reason;
+    const remedy = "correct the files before this node restarts";
+    this.log.warn(`the new certificate is not used, and the old one stays: ${reason}; ${remedy}`);
   }
 
   private adopt(material: TlsMaterial): void {
+    this.refusal = undefined;
     this.current = material;
     this.currentExpiry = this.measure();
     for (const listener of this.listeners) listener(this.current);

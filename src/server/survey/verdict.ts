@@ -21,6 +21,7 @@ type Troubles =
   | "slowDisk"
   | "failingDisk"
   | "certificateEnds"
+  | "certificateProblem"
   | "dataLoss"
   | "deadRecordGrowth"
   | "shelvedRecords"
@@ -60,6 +61,7 @@ export interface Finding {
     | "failing-disk"
     | "deleted-files"
     | "certificate"
+    | "new-certificate"
     | "authority"
     | "not-ready"
     | "connections"
@@ -127,6 +129,8 @@ export function verdictOf(
     ...deletedFilesOf(reports),
     ...downOf(down, [...waiting.keys()], reports, placements, isOverPeerLinks),
     ...lossOf(reports),
+    // This comes before the ends, whose remedy the operator may just have tried.
+    ...unloadedCertificatesOf(reports),
     ...endsOf(reports, "authority"),
     ...endsOf(reports, "certificate"),
     ...cuts,
@@ -309,6 +313,18 @@ function slowDisksOf(reports: Reports): Finding[] {
         : `${disks} slow, with syncs of about ${(syncMs / 1000).toFixed(1)} s: check the device and what else uses it, and \`murmur slow\` shows the requests that have waited`;
     return finding(state === "hung" ? "error" : "warning", "slow-disk", ids, text);
   });
+}
+
+function unloadedCertificatesOf(reports: Reports): Finding[] {
+  const ids = idsOf(reports, ({ certificateProblem }) => certificateProblem !== undefined);
+  const problem = reports.find(({ self }) => self === ids[0])?.certificateProblem;
+  if (problem === undefined) return [];
+  const what =
+    ids.length === 1
+      ? `${ids[0]} could not load its new certificate, and keeps the old one (${problem})`
+      : `${named(ids)} could not load their new certificates, and keep the old ones (${ids[0]}: ${problem})`;
+  const remedy = "correct the files before any restart, and check them with `murmur config check` on the host";
+  return [finding("warning", "new-certificate", ids, `${what}: ${remedy}`)];
 }
 
 function endsOf(reports: Reports, kind: "certificate" | "authority"): Finding[] {

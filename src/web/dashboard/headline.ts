@@ -32,6 +32,7 @@ const TITLES: Readonly<Record<string, (finding: Finding) => string>> = {
   "failing-disk": ({ nodes }) => `The disk refuses writes at ${list(nodes, NAMED_MAX)}.`,
   "deleted-files": ({ nodes }) => `The store's files are gone or replaced at ${list(nodes, NAMED_MAX)}.`,
   certificate: ({ level }) => (level === "error" ? "A certificate has expired." : "A certificate expires soon."),
+  "new-certificate": ({ nodes }) => `The new certificate is not in use at ${list(nodes, NAMED_MAX)}.`,
   authority: ({ level }) =>
     level === "error" ? "The certificate authority has expired." : "The certificate authority expires soon.",
   "not-ready": ({ nodes }) => `${are(nodes)} not ready yet.`,

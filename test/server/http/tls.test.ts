@@ -125,6 +125,7 @@ test("a new certificate is used without a restart, and a faulty one is not", asy
   writeFileSync(files.cert, "no certificate");
   made.look();
   assert.match(log.at(-1) as string, /^the new certificate is not used, and the old one stays/);
+  assert.match(made.certificate.problem ?? "", /PEM/);
   assert.equal(await serial(), first);
   writeFileSync(files.cert, former);
   const next = await makeCertificate(folder, "next");
@@ -132,6 +133,7 @@ test("a new certificate is used without a restart, and a faulty one is not", asy
   renameSync(next.cert, files.cert);
   made.look();
   await eventually(async () => log.at(-1) === "the node uses its new certificate");
+  assert.equal(made.certificate.problem, undefined);
   assert.notEqual(await serial(), first);
   assert.equal(
     made.meter.value("murmur_certificate_expires_seconds"),
