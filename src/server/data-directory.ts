@@ -151,13 +151,18 @@ function settingMismatches(storage: Readable, file: ClusterConfig, first: Layout
   return refusals;
 }
 
-/** The buckets for which a node with this store and this cluster file would start, but coordinate no requests. */
+/**
+ * The buckets for which a node with this store and this cluster file would start, but coordinate no requests. One that
+ * only waits for its replicas is no mistake.
+ */
 export function misconfiguredBuckets(storage: Readable, file: ClusterConfig): StartRefusal[] {
   const first = storedLayout(storage);
   if (first === undefined || first === "damaged") return [];
   const state = readStateRecord(storage)?.state;
-  const { misconfigured } = definitionsOf(asStored(storage, file), first, state, storedBuckets(storage));
-  return [...misconfigured].map(([name, sentence]) => ({ at: ["buckets", name], sentence }));
+  const { misconfigured, unplaced } = definitionsOf(asStored(storage, file), first, state, storedBuckets(storage));
+  return [...misconfigured].flatMap(([name, sentence]) =>
+    unplaced.has(name) ? [] : { at: ["buckets", name], sentence },
+  );
 }
 
 const NAME_KEY = ownKey("cluster");

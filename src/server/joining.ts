@@ -12,6 +12,7 @@ import type { Limits } from "../core/config/limits.js";
 import type { PeerSettings } from "../core/membership/peer-settings.js";
 import type { NodeId, World, Write } from "../core/ports.js";
 import { holdsRecords } from "../core/replica/storage-keys.js";
+import { versionNoteOf } from "../core/replica/store-notes.js";
 import type { Layout } from "../core/ring/layout.js";
 import { Rpc } from "../core/rpc/rpc.js";
 import { Turn } from "../core/turn.js";
@@ -104,5 +105,6 @@ function fetchState(deps: JoiningDeps, onDone: () => void): void {
 function writesToAdopt({ world, layout }: JoiningDeps, state: ClusterState, first: Layout): Write[] {
   const bornStep = holdsRecords(world.storage) ? 1 : state.topology.step;
   const cleared = first.digest === layout.digest ? [] : forgetLayout(world.storage);
-  return [...cleared, putStateRecord({ state, bornStep }), putFirstLayout(first)];
+  const notes = state.topology.addedAt === undefined ? [] : [versionNoteOf(13)];
+  return [...cleared, putStateRecord({ state, bornStep }), putFirstLayout(first), ...notes];
 }

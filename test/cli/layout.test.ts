@@ -360,17 +360,17 @@ test("a bucket is created once, and what contradicts it or its keys is told", as
     /layout set --replication 2 --bucket orders/,
   );
   assert.match(await run("bucket create orders --type set --read ONE"), /^1 .*differs in consistency/);
-  assert.match(
-    await run("bucket create other --replication 1"),
-    /^1 .*can only share one that is in use: create other with the replication 3, or .*layout set --replication 1/,
-  );
+  for (const name of ["single", "alone"])
+    assert.match(await run(`bucket create ${name} --replication 1`), /^0 .*created/);
+  assert.match(await run("layout status"), /replication 1\b.*alone, single/);
+  assert.match(await run("log"), /new replication 1\n.*bucket single/);
   assert.match(await run("bucket create other --type sett"), /^2 .*did you mean set\?/);
   assert.match(await run("bucket create other --type redis --ttl 1s"), /^2 .*expire one by one, with EXPIRE/);
   log.stores.set("n3", { buckets: ["users"] });
   assert.match(await run("bucket create users --type counter"), /^1 .*has keys already \(at n3\)/);
   assert.match(await run("bucket create users --ttl 1h"), /^0 /);
   assert.match(await run("bucket create users --writes agreed"), /^1 .*without `writes: agreed`: `murmur bucket set/);
-  assert.deepEqual([...log.state.buckets.keys()], ["", "orders", "users"]);
+  assert.deepEqual([...log.state.buckets.keys()], ["", "orders", "single", "alone", "users"]);
   for (const id of IDS) log.stores.set(id, { buckets: undefined });
   assert.match(await run("bucket create other --type counter"), /^4 .* may have keys of other/);
 });

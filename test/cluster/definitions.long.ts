@@ -75,7 +75,7 @@ test("a node with wrong lines starts, refuses their buckets, and is a replica of
   });
   await until(/^503.*stored as register .* says set .*set it back/, "n3", "customer4/order", "ONE");
   await until(/^503.*stored as siblings .* says map/, "n3", "lists/ada", "ONE");
-  await until(/^503.*no bucket has the replication 1/, "n3", "logs/a", "ONE");
+  await until(/^503.*no replicas for its replication 1 yet/, "n3", "logs/a", "ONE");
   for (const bucket of ["customer4", "lists"]) await until(/^204/, "n1", `${bucket}/bob`, "ALL", "ink");
   await until(/^200 book/, "n3", "customer1/order", "ALL");
   assert.match((await run("status")).stdout, /Requests fail at n3/);

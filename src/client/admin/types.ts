@@ -50,7 +50,7 @@ export interface CreateBucketOptions extends ChangeableSettings {
   readonly cells?: CellType | (string & {}) | undefined;
   /** With `agreed`, each write is decided by consensus, which conditions, locks and transactions require. */
   readonly writes?: WritesMode | (string & {}) | undefined;
-  /** The number of replicas, or one for each datacenter. Another bucket must have this replication already. */
+  /** The number of replicas, or one for each datacenter. `{ eu: 3 }` keeps the bucket in that datacenter. */
   readonly replication?: number | Readonly<Record<string, number>> | undefined;
   /** How long increments wait to be written together: milliseconds, or a duration such as `5ms`. */
   readonly coalesce?: string | number | Duration | undefined;

@@ -3,9 +3,10 @@
  * coordinator, and such a client takes its coordinators from all datacenters. So it would miss its own writes.
  *
  * A client that has seen the cluster with a single datacenter keeps to that one instead, so that adding a datacenter
- * stops no application.
+ * stops no application. In a bucket that lies in one datacenter, a local level means that one at every coordinator.
  */
 
+import { isObject } from "../../util/json-value.js";
 import { type Levels, levelOf } from "../checks/arguments.js";
 import { badRequest } from "../errors.js";
 import type { Consistency, LevelOptions } from "../types/options.js";
@@ -25,6 +26,8 @@ export class LocalLevels {
   private datacenters: readonly string[] = [];
   private levels = new Map<string, BucketLevels | undefined>();
   private defaultLevels: BucketLevels | undefined;
+  /** The buckets whose replication names a single datacenter. */
+  private regional = new Set<string>();
 
   constructor(
     private readonly hasDatacenter: boolean,
@@ -43,12 +46,14 @@ export class LocalLevels {
     this.isWatching = datacenters.length > 1 && this.keptDatacenter === undefined;
     this.levels = new Map(this.isWatching ? buckets.map((facts) => [facts?.bucket, facts?.consistency]) : []);
     this.defaultLevels = defaults?.consistency;
+    const isRegional = (replication: unknown) => isObject(replication) && Object.keys(replication).length === 1;
+    this.regional = new Set(buckets.flatMap((facts) => (isRegional(facts?.replication) ? facts.bucket : [])));
   }
 
   /** `named` is undefined if the request leaves its level to the bucket. */
   check(bucket: string, use: Use, named: Consistency | undefined): void {
     const level = named ?? (this.levels.get(bucket) ?? this.defaultLevels)?.[use];
-    if (!LOCAL.test(String(level))) return;
+    if (!LOCAL.test(String(level)) || this.regional.has(bucket)) return;
     if (this.firstDatacenter === undefined) {
       throw badRequest(
         `this call ${use}s the bucket ${bucket} at ${level}, and the cluster has the datacenters ${this.datacenters.join(", ")}; give the client the option \`datacenter\` with the one where the application runs, or name a level that is not local`,

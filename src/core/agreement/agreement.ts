@@ -318,11 +318,11 @@ function beginWrite(deps: AgreedDeps, request: WriteRequest, done: (outcome: Wri
 function levelRefusal(deps: AgreedDeps, { level }: WriteRequest, replicas: readonly ReplicaNode[]): string | undefined {
   const here = hereOf(deps);
   const asked = planFor(level, replicas, here);
-  // A local level promises not to wait for another datacenter, which holds only if all replicas are in this one.
-  const isLocal = level === "LOCAL_ONE" || level === "LOCAL_QUORUM";
-  const isTooNear = isLocal && replicas.some(({ datacenter }) => datacenter !== here.datacenter);
+  const isSpread = replicas.some(({ datacenter }) => datacenter !== replicas[0]?.datacenter);
+  // A local level promises to wait for one datacenter alone, which holds only if all replicas are in the same one.
+  const isTooNear = (level === "LOCAL_ONE" || level === "LOCAL_QUORUM") && isSpread;
   // Any majority decides. It may lack a majority of one datacenter.
-  const isApart = level === "EACH_QUORUM" && replicas.some(({ datacenter }) => datacenter !== replicas[0]?.datacenter);
+  const isApart = level === "EACH_QUORUM" && isSpread;
   const isBeyond = isApart || asked.required > quorumOf(replicas.length);
   if (level !== "ANY" && !isTooNear && !isBeyond) return undefined;
   return `the writes of an agreed bucket are decided by a majority of all replicas; use QUORUM, not ${level}`;

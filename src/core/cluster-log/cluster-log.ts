@@ -8,7 +8,7 @@
 import { jitter } from "../../util/seeded-random.js";
 import { declarationsOf } from "../config/bucket-features.js";
 import type { Limits } from "../config/limits.js";
-import type { Cancel, NodeId, World } from "../ports.js";
+import type { Cancel, NodeId, World, Write } from "../ports.js";
 import type { Layout } from "../ring/layout.js";
 import { firstTopology, type Progress } from "../ring/topology.js";
 import type { MessageOf, Reply } from "../rpc/messages.js";
@@ -65,6 +65,10 @@ export interface ClusterLogDeps {
   fileBuckets(): ClusterState["buckets"];
   /** The creation of a bucket whose keys would otherwise count as dropped; undefined if there is none. */
   keepingCommand?(): Command | undefined;
+  /** The command that adds a placement for a bucket of the cluster file; undefined if none is due. */
+  placementCommand?(state: ClusterState): Command | undefined;
+  /** What must be stored in one commit with this state. */
+  writesBeside?(state: ClusterState): readonly Write[];
   /** What this node holds of the buckets with these stored names. */
   holdings?(buckets: readonly string[]): ReadonlyMap<string, Holding>;
   /** Whether this node keeps hints of the bucket with this stored name; undefined while it cannot tell. */
@@ -132,6 +136,7 @@ export class ClusterLog {
       self,
       nodes: () => this.nodes(),
       send: (envelope) => this.tell(envelope.message.to, envelope),
+      writesBeside: (state) => deps.writesBeside?.(state) ?? [],
       onState: (record) => this.onState(record),
       onRead: (id) => this.reads.get(id)?.respond(),
       onFatal: (message) => deps.onFatal(message),
@@ -550,7 +555,8 @@ export class ClusterLog {
 
   /**
    * Proposes one bucket of the cluster file that the state lacks. The state keeps the placement of each bucket, because
-   * after a change of replication no file would tell it any more. After those come the buckets that have left the file.
+   * after a change of replication no file would tell it any more. After those come the buckets that have left the file,
+   * and the replications that the cluster lacks.
    */
   private noteFileBucket(): void {
     const { state, leader } = this;
@@ -560,8 +566,8 @@ export class ClusterLog {
       const command = { kind: "bucket", name, settings, placementInFile: placement } as const;
       return this.tell(leader, { ...command, ...this.attribution(), after: state.revision });
     }
-    const keeping = this.deps.keepingCommand?.();
-    if (keeping !== undefined) this.tell(leader, { ...keeping, ...this.attribution(), after: state.revision });
+    const command = this.deps.keepingCommand?.() ?? this.deps.placementCommand?.(state);
+    if (command !== undefined) this.tell(leader, { ...command, ...this.attribution(), after: state.revision });
   }
 
   private giveUpOldCreation(): void {

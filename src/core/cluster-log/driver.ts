@@ -26,6 +26,8 @@ interface RaftDriverHost {
   /** The nodes that can get messages now, including this one. */
   nodes(): readonly NodeId[];
   send(envelope: Envelope): void;
+  /** What must be stored in one commit with this state. */
+  writesBeside?(state: ClusterState): readonly Write[];
   /** Called when a later state is on disk. */
   onState(record: StateRecord): void;
   /** Called when a majority has confirmed that this node still led after the read began. */
@@ -234,7 +236,8 @@ export class RaftDriver {
     const log = raft.log.slice(applied.index - raft.snapshot.index);
     const identity = this.world.storage.identity();
     const voter = putVoterRecord({ logId, voterId, identity, currentTerm, votedFor, snapshot, log });
-    return isStateUnsaved && latest !== undefined ? [voter, putStateRecord(latest)] : [voter];
+    if (!isStateUnsaved || latest === undefined) return [voter];
+    return [voter, putStateRecord(latest), ...(this.host.writesBeside?.(latest.state) ?? [])];
   }
 
   private openFromDisk(): void {

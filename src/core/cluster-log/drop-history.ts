@@ -35,7 +35,7 @@ export function isEndedByDrop({ topology, history, logId }: ClusterState, stored
 
 /** By how much `apply` raises the topology version. */
 export function stepsOf(command: Command): number {
-  if (command.kind === "drop-bucket") return 2;
+  if (command.kind === "drop-bucket" || command.kind === "add-placement") return 2;
   if (command.kind === "bucket") return command.placementInFile === undefined ? 2 : 0;
   if (command.kind === "convert") return command.to === "switch" ? 2 : 1;
   return ["plan", "next", "cancel", "alter", "override"].includes(command.kind) ? 1 : 0;

@@ -34,7 +34,7 @@ import {
 import type { CoordinatorDeps } from "./deps.js";
 import { hereOf } from "./locate.js";
 import { OtherReplicas } from "./other-replicas.js";
-import { planFor, quorumOf, type ReplicaNode, ranked, readLevelBefore } from "./quorum.js";
+import { levelIn, planFor, quorumOf, type ReplicaNode, ranked, readLevelBefore } from "./quorum.js";
 import { readState } from "./read.js";
 import type { ReplicaCalls } from "./replica-calls.js";
 import { withLast } from "./replica-lag.js";
@@ -130,7 +130,8 @@ export class UpdatePath {
   }
 
   private get readLevel(): Level {
-    return readLevelBefore(this.request.level, this.replicas.length);
+    const level = levelIn(hereOf(this.deps).datacenter, this.request.level, this.replicas);
+    return readLevelBefore(level, this.replicas.length);
   }
 
   /** The replicas of which `readLevel` needs a majority. */
@@ -400,9 +401,10 @@ const READ_OF_ALL_SHARE = 0.75;
 
 /** The replicas that may make a change, in the order in which they are asked. */
 function candidatesFor(deps: CoordinatorDeps, request: WriteRequest, replicas: readonly ReplicaNode[]): NodeId[] {
-  const { op, level, raise } = request;
+  const { op, raise } = request;
   const { replicaLag, ring } = deps;
   const here = hereOf(deps);
+  const level = levelIn(here.datacenter, request.level, replicas);
   const isRedis = op.kind === "edit-redis";
   const inOrder = isRedis ? replicasForRedis(deps, replicas) : ranked(replicas, here);
   const nodes = inOrder.filter(({ alive }) => alive).map(({ node }) => node);

@@ -7,7 +7,7 @@ import { assert } from "../../util/assert.js";
 import type { DropBucket } from "../cluster-log/drop.js";
 import { isEndedByDrop } from "../cluster-log/drop-history.js";
 import { type ClusterState, type Command, kindOfRecords } from "../cluster-log/state.js";
-import type { BucketConfig, ClusterConfig } from "../config/cluster.js";
+import type { BucketConfig, ClusterConfig, Replication } from "../config/cluster.js";
 import { sentMsOf } from "../coordinator/repeated-write.js";
 import type { WriteRequest } from "../coordinator/requests.js";
 import { converted } from "../crdt/agreement/converted.js";
@@ -59,6 +59,8 @@ export interface Buckets {
    * that makes a lost switch again (bucket-definitions.ts).
    */
   readonly keepingCommand: () => Command | undefined;
+  /** The replications of the cluster file that no placement has, as far as the other members' files agree. */
+  readonly wantedReplications: () => readonly Replication[];
   readonly dropCommand: (name: string) => DropBucket;
   /** Returns why a bucket cannot be used now, or undefined if it can. */
   readonly bucketRefusal: (bucket: string) => string | undefined;
@@ -131,6 +133,7 @@ export function bucketsOf(deps: BucketsDeps): Buckets {
     isDisputed: (name) => !isMade(logged(name)) && disputeOf(deps, name) !== undefined,
     definitionRefusal: (name) => misconfiguration(name) ?? doubtAbout(deps, storedNameOf(ring.topology.drops, name)),
     keepingCommand: () => lostSwitchCommand(deps) ?? keepingCommand(deps),
+    wantedReplications: () => wantedReplications(deps),
     dropCommand: (name) => dropCommand(deps, name),
     isVacant: (name) => isVacant(deps, name),
     unusedPlacements: () => unusedPlacements(deps, isVacant),
@@ -207,6 +210,13 @@ function unusedPlacements(deps: BucketsDeps, isGone: typeof isVacant): readonly 
   return live === undefined
     ? []
     : unusedPlacementsOf(clusterState(), live.definitions.all, (name) => isGone(deps, name));
+}
+
+/** The cluster log keeps the first placement of a line for good, so a mistake in one file must not decide it. */
+function wantedReplications(deps: BucketsDeps): Replication[] {
+  return [...(deps.live?.definitions.unplaced ?? [])].flatMap(([name, { settings }]) =>
+    hasHeardMajority(deps) && disputeOf(deps, name) === undefined ? [settings.replication] : [],
+  );
 }
 
 function lostSwitchCommand({ live }: BucketsDeps): Command | undefined {

@@ -25,7 +25,7 @@ export function onTopology(
   background.schedule.follow();
   feeds.journals.follow();
   feeds.upkeep.wake();
-  incarnation.readiness.follow(previous);
+  incarnation.follow(previous);
   background.antiEntropy.onTopology();
   indexes.upkeep.follow();
   agreement.closedBuckets.follow();

@@ -110,7 +110,7 @@ export class LiveConfig {
    */
   announced(): ClusterConfig {
     const { state } = this;
-    const { buckets, defaults } = withReplicationsOf(this.firstLayout, this.definitions.all);
+    const { buckets, defaults } = this.asAnnounced();
     const isFixed = (name: string) =>
       !isMade(state?.buckets.get(name)) && !state?.topology.drops?.generations.has(name);
     return { ...this.file, defaults, buckets: new Map([...buckets].filter(([name]) => isFixed(name))) };
@@ -119,7 +119,7 @@ export class LiveConfig {
   /** The settings that this node sends to its peers. A pinned bucket has the definition from its note. */
   sharedSettings(address?: NodeAddress): SharedSettings {
     const { all, pinned } = this.definitions;
-    const { buckets } = withReplicationsOf(this.firstLayout, all);
+    const { buckets } = this.asAnnounced();
     const declared = new Map([...this.file.buckets, ...[...buckets].filter(([name]) => pinned.has(name))]);
     const placements = new Map([...pinned].map((name) => [name, definitionIn(all, name).placement]));
     return sharedSettingsOf(this.announced(), address, declared, placements);
@@ -136,6 +136,12 @@ export class LiveConfig {
   definitionInFile(name: string): Definition {
     const { all, inFile, misconfigured } = this.definitions;
     return definitionIn(misconfigured.has(name) ? inFile : all, name);
+  }
+
+  /** A line that waits for its placement has its own replication here, as it will have afterwards. */
+  private asAnnounced(): Buckets {
+    const { all, unplaced } = this.definitions;
+    return withReplicationsOf(this.firstLayout, new Map([...all, ...unplaced]));
   }
 
   private isOverruled(name: string): boolean {

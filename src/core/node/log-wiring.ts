@@ -5,6 +5,7 @@
 import { ClusterLog } from "../cluster-log/cluster-log.js";
 import type { ClusterLogApi } from "../cluster-log/log-api.js";
 import { type Holding, nodesOf } from "../cluster-log/next-command.js";
+import { placementCommand } from "../cluster-log/placements.js";
 import type { StateRecord } from "../cluster-log/records.js";
 import { isBarred } from "../membership/shared-settings.js";
 import type { NodeId } from "../ports.js";
@@ -65,6 +66,12 @@ export function openLog(node: LoggedNode, options: NodeOptions): ClusterLog {
     facts: options.storeFacts,
     fileBuckets: () => live.fileBuckets,
     keepingCommand: deps.buckets.keepingCommand,
+    placementCommand: (state) => {
+      const wanted = deps.clusterVersion.has(13) ? deps.buckets.wantedReplications() : [];
+      const commands = wanted.values().map((replication) => placementCommand(state, replication));
+      return commands.find((command) => typeof command !== "string");
+    },
+    writesBeside: ({ topology }) => (topology.addedAt === undefined ? [] : deps.clusterVersion.writesForNewData(13)),
     holdings: (buckets) => new Map(buckets.map((bucket) => [bucket, holdingOf(bucket)])),
     hasHints: (bucket) => deps.local.hints.hasBucket(bucket),
   });

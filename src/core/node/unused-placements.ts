@@ -16,7 +16,9 @@ export function unusedPlacementsOf(
   served: ReadonlyMap<string, Pick<LoggedBucket, "placement">>,
   isVacant: (name: string) => boolean,
 ): number[] {
-  if (state?.topology.drops === undefined || state.topology.old.placements.length === 1) return [];
+  if (state === undefined || state.topology.old.placements.length === 1) return [];
+  // A placement is also left without a bucket if the creation fails for which it was added.
+  if (state.topology.drops === undefined && state.topology.addedAt === undefined) return [];
 
   const unused = new Set(state.topology.old.placements.keys());
   for (const { placement } of served.values()) unused.delete(placement);

@@ -11,7 +11,7 @@ import type { ClusterConfig } from "../config/cluster.js";
 import type { Actor } from "../crdt/stamp.js";
 import type { NodeId, World } from "../ports.js";
 import type { Ring } from "../ring/ring.js";
-import { FIRST_TOPOLOGY_VERSION } from "../ring/topology.js";
+import { FIRST_TOPOLOGY_VERSION, type Topology } from "../ring/topology.js";
 import { AcceptorStatus } from "./agreement/acceptor-status.js";
 import { Bootstrap } from "./bootstrap.js";
 import { EmptyDisk } from "./empty-disk.js";
@@ -35,6 +35,8 @@ interface IncarnationHost {
   isConfirmed(): boolean;
   /** Whether each peer that is up has said which earlier store of this node it remembers. */
   haveAllResponded(): boolean;
+  /** Whether a topology has the present id of this store, which changes whenever the store may have lost writes. */
+  isStoreIn(topology: Topology): boolean;
   /** The placements that only dropped buckets have had, as far as the peers tell that have responded. */
   unusedPlacements(): readonly number[];
   /** The replica has begun to rebuild, or is ready in all its partitions again. */
@@ -119,6 +121,11 @@ export class Incarnation {
    */
   get mayBeOldCopy(): boolean {
     return this.isResumed && !this.host.isConfirmed();
+  }
+
+  /** The ring has gone on from `previous` to another topology. */
+  follow(previous: Topology): void {
+    this.readiness.follow(previous, this.host.isStoreIn(previous));
   }
 
   /** The node was started with `--new-cluster`. A cluster whose layout has changed is not new, whatever the flag says. */

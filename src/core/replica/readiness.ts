@@ -15,6 +15,9 @@
  * the old and the new replicas need not meet. A replica that has left stays ready until it has handed its records over
  * (core/rebalance/hand-over.ts), which tells that they are not those of an old disk.
  *
+ * A placement that is added to a running cluster begins empty. A store that is older than it, and has lost nothing, is
+ * ready in it at once.
+ *
  * bootstrap.ts makes a node ready at once when its operator says that the cluster is new.
  */
 
@@ -107,6 +110,8 @@ export class Readiness {
   private cancelPersist: Cancel | undefined;
   private isStopped = false;
   private missing = 0;
+  /** How often added placements have become ready, which does not wait for the disk. */
+  private additions = 0;
   /** When this process started, or when the replica last ceased to be ready. */
   private notReadySinceMs: number;
 
@@ -180,9 +185,13 @@ export class Readiness {
     this.schedulePersist(0);
   }
 
-  /** The ring has gone on from `previous` to another topology. */
-  follow(previous: Topology): void {
+  /**
+   * The ring has gone on from `previous` to another topology. `isSameStore` says that the cluster log knew this store in
+   * `previous`, and that it has lost no write since.
+   */
+  follow(previous: Topology, isSameStore = false): void {
     this.adapt(previous);
+    if (isSameStore && this.missing === 0) this.grantAdded(previous);
     // Syncs count only for the replicas and the phase in which they were made.
     if (!isSameStage(previous, this.ownership.topology)) for (const progress of this.progress) progress.clear();
     this.recount();
@@ -336,6 +345,23 @@ export class Readiness {
     for (const bitmaps of [this.granted, this.durable]) clearBit(bitmaps[placement] as Uint8Array, partition);
   }
 
+  /**
+   * Makes the placements ready that were added after `previous`: this node has acknowledged no write in them. If it
+   * crashes before that is stored, it merely syncs them after its start.
+   */
+  private grantAdded(previous: Topology): void {
+    const { topology } = this.ownership;
+    if (topology.addedAt === undefined) return;
+    this.forEachOwned((placement, partition) => {
+      const addedAt = topology.addedAt?.[placement] ?? 0;
+      // A change that was planned later may have made this node a replica, which must then copy the records.
+      const hasFirstReplicas = topology.old.version <= addedAt && !this.ownership.isMoving(placement, partition);
+      if (addedAt <= previous.step || !hasFirstReplicas) return;
+      for (const bitmaps of [this.granted, this.durable]) setBit(bitmaps[placement] as Uint8Array, partition);
+      this.additions++;
+    });
+  }
+
   private grantLoneReplicas(): void {
     this.forEachOwned((placement, partition) => {
       const replicas = this.sourcesOf(placement, partition);
@@ -377,13 +403,15 @@ export class Readiness {
   private persist(): void {
     this.cancelPersist = undefined;
     const actor = this.host.actor();
-    const { change } = this;
+    const { change, additions } = this;
     const bits = copyOfAll(this.granted);
     const copied = copyOfAll(change.copied);
     this.world.storage.commit([this.record(), ...this.disk.record()], (error) => {
       if (actor !== this.host.actor()) return;
       // A partition is ready only once that is durable. A full disk may have room later.
       if (error !== undefined) return this.schedulePersist(this.limits.syncRetryMs);
+      // This record lacks a placement that counts already. The next one is on its way.
+      if (additions !== this.additions) return;
       this.durable = intersection(this.granted, bits);
       change.durable = intersection(change.copied, copied);
       this.recount();

@@ -14,7 +14,10 @@ import { ownKey, ownRecord } from "./storage-keys.js";
 export type StoreNote = "transactions" | "drop" | `version-${number}`;
 
 /** The versions that have brought new data, each with the storage format that earlier releases refuse to open. */
-export const NEW_DATA: readonly { readonly version: number; readonly format: number }[] = [{ version: 12, format: 9 }];
+export const NEW_DATA: readonly { readonly version: number; readonly format: number }[] = [
+  { version: 12, format: 9 },
+  { version: 13, format: 10 },
+];
 
 /** The name follows the key of "requires", whose length does not count it. Existing stores have these keys. */
 export function noteKeyOf(note: StoreNote): Uint8Array {

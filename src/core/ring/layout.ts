@@ -104,6 +104,18 @@ export function changeLayout(previous: Layout | undefined, spec: LayoutSpec): La
   return digest === previous?.digest ? previous : { version: (previous?.version ?? 0) + 1, digest, ...content };
 }
 
+/** The layout with one more placement, or with another one at this number. Its version stays. */
+export function withPlacement(
+  layout: Layout,
+  number: number,
+  replication: Replication,
+  replicas: Layout["owners"][number],
+): Layout {
+  const placements = layout.placements.toSpliced(number, 1, { replication });
+  const content = { ...layout, placements, owners: layout.owners.toSpliced(number, 1, replicas) };
+  return { ...content, digest: digestOf(formOf(content)) };
+}
+
 export function isRefusal(result: Layout | LayoutRefusal): result is LayoutRefusal {
   return "refusal" in result;
 }

@@ -3,7 +3,7 @@
  *
  *     1, 2   rows(key, value), pages of 8 KiB
  *     3      rows(key, value) and large(id, key, value), pages of 4 KiB: see table.ts
- *     4-9    the tables of one of these, with records that the releases of lower formats must not use
+ *     4-10   the tables of one of these, with records that the releases of lower formats must not use
  *
  * A store keeps its tables until `murmur upgrade-store` copies it (upgrade.ts). Backups have the table of format 1: they are
  * written once and in order, so they gain nothing from the second table.

@@ -5,25 +5,28 @@ import { isDeepStrictEqual } from "node:util";
 import { Problem } from "../../api/problem.js";
 import { declarationOf } from "../../cluster-file/bucket-declaration.js";
 import type { ProposalOutcome } from "../../core/cluster-log/log-api.js";
-import type { ProgressReports } from "../../core/cluster-log/next-command.js";
+import { nodesOf, type ProgressReports } from "../../core/cluster-log/next-command.js";
+import { hasPlacementFor, placementCommand } from "../../core/cluster-log/placements.js";
 import { commandToGiveUp } from "../../core/cluster-log/reservations.js";
 import { type Command, commandRefusal, kindOfRecords } from "../../core/cluster-log/state.js";
 import { CHANGEABLE, changeableOf, settingText } from "../../core/config/bucket-overrides.js";
 import type { BucketConfig } from "../../core/config/cluster.js";
 import { asConverted, whyNotConvertible } from "../../core/config/converted-buckets.js";
 import { isMade } from "../../core/node/bucket-definitions.js";
+import { PREVIOUS_RELEASE } from "../../core/previous-release.js";
 import { needsDefinition, storedNameOf } from "../../core/ring/generations.js";
 import { replicationText } from "../../core/ring/ring.js";
 import { inDays } from "../../util/text.js";
 import type { Edge } from "../edge/edge.js";
 import { featuresIn } from "./altering.js";
 import { holderOf, unknownReplicas } from "./bucket-keys.js";
-import { type ClusterView, settingsOf } from "./cluster-view.js";
+import { type ClusterView, settingsOf, unusedPlacementsIn } from "./cluster-view.js";
 import { clusterLogOf, conflict } from "./deciding.js";
 
 /**
  * Confirms a command of `creation`. If it would hide keys, the nodes are asked for those once more, and take no writes of
- * the bucket from then until its creation (core/cluster-log/reservations.ts).
+ * the bucket from then until its creation (core/cluster-log/reservations.ts). If the cluster lacks the
+ * replication, this returns the command that must come first.
  */
 export async function confirmed(
   edge: Edge,
@@ -31,8 +34,10 @@ export async function confirmed(
   command: Command | undefined,
 ): Promise<Command | Problem | undefined> {
   const { state } = view;
-  if (command?.kind !== "bucket" || commandRefusal(state, command) !== undefined) return command;
+  if (command?.kind !== "bucket") return command;
   const { name, settings } = command;
+  if (!hasPlacementFor(state.topology, settings.replication)) return newPlacement(edge, view, name, settings);
+  if (commandRefusal(state, command) !== undefined) return command;
   if (command.isDisposable === undefined && haveSameRecords(settingsOf(view, name), settings)) return command;
   const log = clusterLogOf({ edge });
   if (log instanceof Problem) return log;
@@ -51,6 +56,18 @@ export async function confirmed(
   );
   // After another change the command has no effect any more, and its caller decides again.
   return kind === "stale" ? command : refusal;
+}
+
+function newPlacement(edge: Edge, view: ClusterView, name: string, { replication }: BucketConfig): Command | Problem {
+  const subject = `the bucket ${name} would be the first with the replication ${replicationText(replication)}`;
+  if (!edge.node.clusterVersion.has(13)) {
+    const remedy = "upgrade all members first, or choose a replication that `murmur layout status` lists";
+    return conflict(`${subject}, which a member of ${PREVIOUS_RELEASE} cannot follow: ${remedy}`);
+  }
+  // A silent member may have a bucket in a placement that seems unused.
+  const haveAllReported = nodesOf(view.state.topology).every((node) => view.reports.has(node));
+  const command = placementCommand(view.state, replication, haveAllReported ? unusedPlacementsIn(view) : []);
+  return typeof command === "string" ? conflict(`${subject}, but ${command}`) : command;
 }
 
 function haveSameRecords(a: BucketConfig, b: BucketConfig): boolean {

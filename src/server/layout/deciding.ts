@@ -141,7 +141,8 @@ export async function awaitNewNodes(call: AtNode, ids: readonly NodeId[] = []): 
 
 /**
  * Proposes the command that `choose` returns, unless that is undefined. Resolves to the view after the command.
- * `choose` is called again whenever the cluster has changed meanwhile.
+ * `choose` is called again whenever the cluster has changed meanwhile, and after a new placement, which only prepares the
+ * creation of a bucket.
  */
 export function decide(call: Decider, choose: Choice): Promise<ClusterView | Problem> {
   const queue = QUEUES.getOrInsertComputed(call.edge, () => new ChangeQueue());
@@ -196,7 +197,8 @@ async function decideNow(
     const outcome = await new Promise<ProposalOutcome>((resolve) => {
       log.propose(command, view.state.revision, by, resolve, () => call.callerWatch?.() === undefined);
     });
-    if (outcome.kind !== "stale")
+    const isPrepared = outcome.kind === "done" && command.kind === "add-placement";
+    if (outcome.kind !== "stale" && !isPrepared)
       return problemOfOutcome(log, outcome, view) ?? { ...view, state: log.state as ClusterState };
   }
   return new Problem("unavailable", "the cluster log changes all the time, and nothing was done: try again");

@@ -55,10 +55,10 @@ export function replicasAt(level: Level, { replication, isAgreed }: BucketConfig
   return { ALL: replicas, THREE: 3, TWO: 2, ONE: 1, LOCAL_ONE: 1, ANY: 1 }[level];
 }
 
-/** Whether a level is QUORUM in this bucket, or means the same because all its replicas are in this node's datacenter. */
+/** Whether a level is QUORUM in this bucket, or means the same because all its replicas are in one datacenter. */
 export function isQuorum(level: Level, { replication }: BucketConfig, { config, node }: Edge): boolean {
   if (level !== "LOCAL_QUORUM" && level !== "EACH_QUORUM") return level === "QUORUM";
+  if (typeof replication !== "number") return Object.values(replication).filter(Boolean).length === 1;
   const here = config.nodes.find(({ id }) => id === node.self)?.datacenter;
-  if (typeof replication === "number") return config.nodes.every(({ datacenter }) => datacenter === here);
-  return Object.entries(replication).every(([datacenter, count]) => datacenter === here || count === 0);
+  return config.nodes.every(({ datacenter }) => datacenter === here);
 }

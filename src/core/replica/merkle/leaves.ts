@@ -125,6 +125,10 @@ export class Leaves {
     this.addPlacements();
   }
 
+  get placementCount(): number {
+    return this.placements.length;
+  }
+
   /** Adds empty partitions for the placements that the layout has got. */
   addPlacements(): void {
     const { placements, partitions } = this.ownership;

@@ -188,6 +188,7 @@ const LOG_ENTRIES: Readonly<Record<Command["kind"], true | string>> = {
   "fence-buckets": true,
   "forget-buckets": true,
   convert: true,
+  "add-placement": "each bucket of an episode has a replication that the cluster begins with",
   cancel: LAYOUTS,
   recover: LOSS,
 };
