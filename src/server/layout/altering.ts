@@ -6,6 +6,7 @@
 import { Problem } from "../../api/problem.js";
 import type { FeatureChange } from "../../core/cluster-log/alter.js";
 import { nodesOf } from "../../core/cluster-log/next-command.js";
+import type { Command } from "../../core/cluster-log/state.js";
 import {
   areSameFields,
   type BucketFeatures,
@@ -15,25 +16,32 @@ import {
 import { tableCommandRefusal } from "../edge/table-buckets.js";
 import type { ClusterView } from "./cluster-view.js";
 import { conflict, type Decider, decideForAll } from "./deciding.js";
+import { unchangedView } from "./unchanged.js";
+
+type Choice = (view: ClusterView) => readonly FeatureChange[] | Problem;
 
 /**
  * Makes the changes that `choose` returns, but for those that are in effect already. Resolves to the view after them.
  * `choose` is called again if the cluster has changed meanwhile.
  */
-export function alterBucket(
-  call: Decider,
-  choose: (view: ClusterView) => readonly FeatureChange[] | Problem,
-): Promise<ClusterView | Problem> {
-  return decideForAll(call, (view) => {
-    const chosen = choose(view);
-    if (chosen instanceof Problem) return chosen;
-    const dropped = chosen.find(({ bucket }) => call.edge.node.isDropped(bucket));
-    if (dropped !== undefined) return call.edge.unknownBucket(dropped.bucket);
-    const refusal = chosen.map((change) => featureRefusal(view, change)).find((each) => each !== undefined);
-    if (refusal !== undefined) return conflict(refusal);
-    const changes = chosen.filter((change) => !isInEffect(featuresIn(view, change.bucket), change));
-    return changes.length === 0 ? undefined : { kind: "alter", changes };
-  });
+export function alterBucket(call: Decider, choose: Choice): Promise<ClusterView | Problem> {
+  return decideForAll(call, (view) => commandFor(call, view, choose));
+}
+
+/** `alterBucket` for what an application asks for at each start: see unchanged.ts. */
+export async function ensureFeatures(call: Decider, choose: Choice): Promise<ClusterView | Problem> {
+  return (await unchangedView(call.edge, (view) => commandFor(call, view, choose))) ?? alterBucket(call, choose);
+}
+
+function commandFor({ edge }: Decider, view: ClusterView, choose: Choice): Command | Problem | undefined {
+  const chosen = choose(view);
+  if (chosen instanceof Problem) return chosen;
+  const dropped = chosen.find(({ bucket }) => edge.node.isDropped(bucket));
+  if (dropped !== undefined) return edge.unknownBucket(dropped.bucket);
+  const refusal = chosen.map((change) => featureRefusal(view, change)).find((each) => each !== undefined);
+  if (refusal !== undefined) return conflict(refusal);
+  const changes = chosen.filter((change) => !isInEffect(featuresIn(view, change.bucket), change));
+  return changes.length === 0 ? undefined : { kind: "alter", changes };
 }
 
 /**

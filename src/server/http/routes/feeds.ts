@@ -6,7 +6,7 @@ import { BUCKET_NAME_EXPECTED, isBucketName } from "../../../api/address.js";
 import { badRequest, Problem } from "../../../api/problem.js";
 import { SWITCHED_FEED, type SwitchedFeed } from "../../../api/reports/layout-reports.js";
 import type { ClusterState } from "../../../core/cluster-log/state.js";
-import { alterBucket, featuresIn } from "../../layout/altering.js";
+import { alterBucket, ensureFeatures, featuresIn } from "../../layout/altering.js";
 import { checkGeneration, DROP_PARAMETERS, type DropQuery, NONE } from "./generations.js";
 import { type Route, type RouteCall, route } from "./route.js";
 
@@ -23,7 +23,7 @@ export const FEED_ROUTES: readonly Route[] = [
     method: "PUT",
     name: "startFeed",
     summary: "Enables the change feed of a bucket. The bucket may have data.",
-    handle: (call) => switchFeed(call, bucketIn(call.path), true),
+    handle: (call) => startFeed(call, bucketIn(call.path)),
   }),
   route({
     ...SWITCH,
@@ -41,14 +41,14 @@ function bucketIn(path: string): string {
   return path.slice(path.lastIndexOf("/") + 1);
 }
 
-export async function switchFeed(call: RouteCall, bucket: string, feed: boolean): Promise<SwitchedFeed | Problem> {
+export async function startFeed(call: RouteCall, bucket: string): Promise<SwitchedFeed | Problem> {
   if (!isBucketName(bucket)) return badRequest(BUCKET_NAME_EXPECTED);
   let changed = false;
-  const view = await alterBucket(call, (before) => {
-    changed = (featuresIn(before, bucket).feed !== undefined) !== feed;
-    return [{ kind: feed ? "feed-on" : "feed-off", bucket }];
+  const view = await ensureFeatures(call, (before) => {
+    changed = featuresIn(before, bucket).feed === undefined;
+    return [{ kind: "feed-on", bucket }];
   });
-  return view instanceof Problem ? view : { node: view.self, bucket, feed, changed };
+  return view instanceof Problem ? view : { node: view.self, bucket, feed: true, changed };
 }
 
 async function stopFeed(call: RouteCall<DropQuery>, bucket: string): Promise<SwitchedFeed | Problem> {

@@ -7,7 +7,7 @@ import { badRequest, Problem } from "../../../api/problem.js";
 import { CHANGED_INDEX, type ChangedIndex, INDEXES } from "../../../api/reports/index-reports.js";
 import type { ClusterState } from "../../../core/cluster-log/state.js";
 import { indexesFault, indexFault } from "../../../core/config/index-definition.js";
-import { alterBucket, featuresIn } from "../../layout/altering.js";
+import { alterBucket, ensureFeatures, featuresIn } from "../../layout/altering.js";
 import { settingsOf } from "../../layout/cluster-view.js";
 import { conflict } from "../../layout/deciding.js";
 import { noSuchIndex } from "./find.js";
@@ -72,7 +72,7 @@ async function createIndex(call: RouteCall, fields: readonly string[]): Promise<
   const mistake = isBucketName(bucket) ? indexFault(name, fields) : BUCKET_NAME_EXPECTED;
   if (mistake !== undefined) return badRequest(mistake);
   let changed = false;
-  const view = await alterBucket(call, (before) => {
+  const view = await ensureFeatures(call, (before) => {
     const { indexes } = featuresIn(before, bucket);
     changed = !indexes.some((index) => index.name === name);
     const all = new Map(indexes.map((index) => [index.name, index.fields])).set(name, fields);
