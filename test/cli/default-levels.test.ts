@@ -51,7 +51,9 @@ test("import and clear take the stronger of their own level and the bucket's", a
     ["TWO", "THREE", "aaaaa", "QUORUM QUORUM"],
     ["TWO", 4, "aaaaa", "4 4"],
     ["LOCAL_QUORUM", "QUORUM", "aaa", "QUORUM QUORUM"],
-    ["ONE", "LOCAL_QUORUM", "aaabbb", "EACH_QUORUM ALL"],
+    ["ONE", "LOCAL_QUORUM", "aaabbb", "EACH_QUORUM EACH_QUORUM"],
+    ["ONE", "LOCAL_QUORUM", "aaa", "QUORUM QUORUM"],
+    ["ONE", "LOCAL_ONE", "aaabbb", "QUORUM ALL"],
     [5, "EACH_QUORUM", "aaabbb", "EACH_QUORUM ALL"],
   ] as const;
   for (const [read, write, datacenters, expected] of cases) {

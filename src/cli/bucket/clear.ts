@@ -5,13 +5,12 @@
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import { KeysLeftError, WHOLE_BUCKET } from "../../client/buckets/delete-all.js";
 import { type DeleteAllProgress, MurmurError } from "../../client/client.js";
-import { hasMajorityWrites } from "../../client/cluster/safe-levels.js";
 import { BACKGROUND_TIMEOUT_MS } from "../../util/priority.js";
 import { checkBucket } from "../arguments.js";
 import { confirm } from "../confirm.js";
-import { bucketSettingsIn, sayIfUnknown } from "../connection/bucket-names.js";
+import { sayIfUnknown } from "../connection/bucket-names.js";
 import { askJson, type Cluster, type ClusterOptions, openCluster } from "../connection/cluster.js";
-import { wholeBucketLevel } from "../connection/default-level.js";
+import { levelOfAllWrites, wholeBucketLevel } from "../connection/default-level.js";
 import { clientOf, commandFailureOf } from "../connection/library.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { counted, ProgressLine, printJson, say, shown } from "../output/terminal.js";
@@ -35,9 +34,10 @@ export async function clearBucket(bucket: string, options: ClearOptions): Promis
   const deleted = await deleteKeys(cluster, bucket, options).catch((error) => {
     const isForAll = consistency === undefined && wholeBucketLevel(status, bucket, undefined) === "ALL";
     if (isForAll && error instanceof CommandFailure && error.exitCode === EXIT.levelNotMet) {
-      const why = hasMajorityWrites(bucketSettingsIn(status, bucket))
-        ? "the bucket's consistency levels ask for that"
-        : "a write of this bucket may be on only one";
+      const why =
+        levelOfAllWrites(status, bucket) === "ALL"
+          ? "a write of this bucket may be on only one"
+          : "the bucket's consistency levels ask for that";
       say(`all replicas must answer, since ${why}; --consistency asks fewer`);
     }
     throw error;

@@ -18,7 +18,7 @@ const HEDGE = ["--hedge <policy>", "when a slow read is sent to another replica,
 const HEDGE_BUDGET = ["--hedge-budget <percent>", "the maximum of hedged reads, as a percentage of all reads"] as const;
 const LEVEL = [
   "--consistency <level>",
-  "how many replicas must respond (default: the bucket's levels, but at least QUORUM; ALL if its writes need no majority)",
+  "how many replicas must respond (default: the bucket's levels, but at least QUORUM; EACH_QUORUM for LOCAL_QUORUM; ALL if its writes need no majority)",
 ] as const;
 
 export function addBucketCommands(program: Command, onExit: OnExit): void {

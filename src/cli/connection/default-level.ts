@@ -3,7 +3,8 @@
  */
 
 import type { ClusterStatus } from "../../api/reports/reports.js";
-import { atLeastQuorumOf, wholeBucketLevelOf } from "../../client/cluster/safe-levels.js";
+import { atLeastQuorumOf, wholeBucketLevelOf, writesOf } from "../../client/cluster/safe-levels.js";
+import { ALL_WRITES, overlappingLevel } from "../../core/ring/overlap.js";
 import { bucketSettingsIn } from "./bucket-names.js";
 
 /** The weakest level that is at least QUORUM, and at least the bucket's level for each of the `uses`. */
@@ -16,4 +17,17 @@ export function atLeastQuorum(status: ClusterStatus, bucket: string, uses: reado
 /** The level of a command that must find every acknowledged write of a bucket, and replace it. */
 export function wholeBucketLevel(status: ClusterStatus, bucket: string, given: string | undefined): string {
   return wholeBucketLevelOf(status.nodes, bucketSettingsIn(status, bucket), given);
+}
+
+/** The weakest level that finds every acknowledged write of a bucket. */
+export function levelOfAllWrites(status: ClusterStatus, bucket: string): string {
+  return overlappingLevel(writesOf(bucketSettingsIn(status, bucket)), status.nodes, ALL_WRITES);
+}
+
+/**
+ * The level of an export. Undefined leaves it to the bucket. But where each datacenter acknowledges writes by itself,
+ * such an export would lack those of the others, and nobody would be told.
+ */
+export function exportLevel(status: ClusterStatus, bucket: string): string | undefined {
+  return levelOfAllWrites(status, bucket) === "EACH_QUORUM" ? wholeBucketLevel(status, bucket, undefined) : undefined;
 }

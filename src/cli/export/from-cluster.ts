@@ -24,6 +24,7 @@ import { tokenOf } from "../../util/hash.js";
 import { WalkDistance } from "../../util/walk-distance.js";
 import { bucketSettingsIn, sayIfUnknown } from "../connection/bucket-names.js";
 import { askJson, type Cluster, type ClusterOptions, openCluster, repeatablePost } from "../connection/cluster.js";
+import { exportLevel } from "../connection/default-level.js";
 import { PatientRequests } from "../connection/patient-requests.js";
 import { CommandFailure, EXIT, failure } from "../exit.js";
 import { shown } from "../output/terminal.js";
@@ -44,7 +45,13 @@ export async function clusterSource(
   const status = await askJson<ClusterStatus>(cluster, "/v1/cluster");
   const settings = bucketSettingsIn(status, bucket);
   const rescue = new Rescue(cluster, status, settings);
-  const reader = new BucketReader(cluster, bucket, settings, options.consistency, rescue);
+  const reader = new BucketReader(
+    cluster,
+    bucket,
+    settings,
+    options.consistency ?? exportLevel(status, bucket),
+    rescue,
+  );
   return {
     cluster: status.cluster,
     type: settings.type,

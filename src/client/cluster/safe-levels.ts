@@ -3,6 +3,15 @@
  * bucket's levels, since readers may rely on those: a bucket that writes at ALL is usually read at ONE.
  */
 
+import type { Replication } from "../../core/config/cluster.js";
+import {
+  ALL_WRITES,
+  type BucketWrites,
+  countOf,
+  overlappingLevel,
+  replicasOf,
+  spansDatacenters,
+} from "../../core/ring/overlap.js";
 import type { BucketLevels } from "./ring-view.js";
 
 type Level = string | number;
@@ -16,17 +25,22 @@ export interface ReplicatedBucket {
 
 type Members = readonly { readonly datacenter?: string }[];
 
-const NAMED_COUNTS: Readonly<Record<string, number>> = { ONE: 1, TWO: 2, THREE: 3 };
+/** A bucket as a node reports it, with the level at which its writes are made. */
+export function writesOf(bucket: ReplicatedBucket, level: Level = bucket.consistency?.write ?? "QUORUM"): BucketWrites {
+  return { replication: (bucket.replication ?? 1) as Replication, level, isAgreed: bucket.writes === "agreed" };
+}
 
 /** The weakest level that is at least QUORUM, and at least each of `levels`. */
 export function atLeastQuorumOf(members: Members, bucket: ReplicatedBucket, levels: readonly Level[]): string {
+  const { replication, isAgreed } = writesOf(bucket);
   const names = levels.map(nameOf);
   const count = Math.max(...levels.map((level) => countOf(level) ?? 0));
-  const exceedsQuorum = 2 * (count - 1) > replicasOf(bucket);
+  const exceedsQuorum = 2 * (count - 1) > replicasOf(replication);
   // A majority of all replicas may lack a majority of one datacenter, and a request may go through a node of any.
   const needsEach =
+    !isAgreed &&
     (names.includes("LOCAL_QUORUM") || names.includes("EACH_QUORUM")) &&
-    new Set(members.map(({ datacenter }) => datacenter)).size > 1;
+    spansDatacenters(replication, members);
   if (names.includes("ALL") || (exceedsQuorum && needsEach)) return "ALL";
   if (exceedsQuorum) return String(count);
   return needsEach ? "EACH_QUORUM" : "QUORUM";
@@ -45,26 +59,16 @@ export function wholeBucketLevelOf(
   const usual = [bucket.consistency?.read, bucket.consistency?.write, own.read, own.write].flatMap(
     (each) => each ?? [],
   );
-  const isOnMajority = hasMajorityWrites(bucket) && hasMajorityWrites(bucket, own.write);
-  const level = given ?? (isOnMajority ? atLeastQuorumOf(members, bucket, usual) : "ALL");
+  const overlapping = [writesOf(bucket), writesOf(bucket, own.write)].map((writes) =>
+    overlappingLevel(writes, members, ALL_WRITES),
+  );
+  const level = given ?? atLeastQuorumOf(members, bucket, [...usual, ...overlapping]);
 
   // The writes of an agreed bucket need a majority at any level, so a weaker listing would only miss keys.
+  const { replication, isAgreed } = writesOf(bucket);
   const count = countOf(level);
-  const isBelowQuorum = count !== undefined && 2 * count <= replicasOf(bucket);
-  return bucket.writes === "agreed" && isBelowQuorum ? "QUORUM" : String(level);
-}
-
-/** Whether a listing at QUORUM sees every write that was acknowledged at this level. */
-export function hasMajorityWrites(
-  bucket: ReplicatedBucket,
-  level: Level = bucket.consistency?.write ?? "QUORUM",
-): boolean {
-  const { writes, replication } = bucket;
-  const name = nameOf(level);
-  if (writes === "agreed" || name === "QUORUM" || name === "EACH_QUORUM" || name === "ALL") return true;
-  if (name === "LOCAL_QUORUM")
-    return typeof replication !== "number" && Object.keys(replication as object).length === 1;
-  return 2 * (countOf(level) ?? 0) >= replicasOf(bucket);
+  const isBelowQuorum = count !== undefined && 2 * count <= replicasOf(replication);
+  return isAgreed && isBelowQuorum ? "QUORUM" : String(level);
 }
 
 /** Whether a level needs a majority of these replicas, or of those in one datacenter. */
@@ -76,14 +80,4 @@ export function isMajority(level: Level, replicas: number): boolean {
 
 function nameOf(level: Level): string {
   return String(level).toUpperCase();
-}
-
-/** The number of replicas that a level names, or undefined if that depends on the replication or the datacenter. */
-function countOf(level: Level): number | undefined {
-  return /^[1-9]\d*$/.test(String(level)) ? Number(level) : NAMED_COUNTS[nameOf(level)];
-}
-
-function replicasOf({ replication }: ReplicatedBucket): number {
-  if (typeof replication === "number") return replication;
-  return Object.values(replication as Record<string, number>).reduce((sum, count) => sum + count, 0);
 }

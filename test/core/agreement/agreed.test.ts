@@ -148,6 +148,32 @@ test("writes at levels that a majority does not meet are refused", () => {
   assert.deepEqual(kinds, ["ok", "bad-level"]);
 });
 
+test("no read at LOCAL_QUORUM is served if the replicas are in several datacenters", () => {
+  const place = (index: number) => ({ datacenter: `dc${index % 2}`, rack: `r${index}` });
+  const buckets = {
+    values: { isAgreed: true, indexes: { byName: ["name"] } },
+    rows: { isAgreed: true, type: "row", cells: "register" },
+  };
+  const kindsAt = (cluster: SimCluster, level: "LOCAL_QUORUM" | "QUORUM" | "ONE") => {
+    const read = { ...KEY, bucket: "values", level, hedge: DEFAULT_HEDGE, readRepair: true };
+    const query = { index: "byName", query: {}, isReverse: false, after: undefined, itemsMax: 1 };
+    const outcomes = [
+      cluster.read("n1", read),
+      ...cluster.batch("n1", { reads: [read], writes: [] }).reads,
+      cluster.list("n1", { ...read, after: undefined, keysMax: 1 }),
+      cluster.range("n1", { ...read, bucket: "rows", from: undefined, to: undefined, cellsMax: 1 }),
+      cluster.find("n1", { ...read, ...query }),
+    ];
+    return [...new Set(outcomes.map((outcome) => (outcome.ok ? "ok" : outcome.failure.kind)))];
+  };
+  for (const replication of [{ dc0: 2, dc1: 1 }, 3]) {
+    const apart = clusterOf({ nodes: 4, replication, place, buckets });
+    assert.deepEqual(kindsAt(apart, "LOCAL_QUORUM"), ["bad-level"]);
+    assert.deepEqual([kindsAt(apart, "QUORUM"), kindsAt(apart, "ONE")], [["ok"], ["ok"]]);
+  }
+  assert.deepEqual(kindsAt(clusterOf({ nodes: 4, replication: { dc0: 2 }, place, buckets }), "LOCAL_QUORUM"), ["ok"]);
+});
+
 test("a batch reads and writes agreed keys too", () => {
   const cluster = clusterOf();
   const write = { ...KEY, op: putOf("a"), context: EMPTY_CONTEXT, level: "QUORUM", ...ABSENT } as const;

@@ -6,14 +6,14 @@
  */
 
 import { setTimeout as pause } from "node:timers/promises";
-import { replicationFactor } from "../../../core/config/cluster.js";
 import type { Level } from "../../../core/config/limits.js";
 import type { ListPosition } from "../../../core/coordinator/listing/list.js";
+import { ALL_WRITES, overlappingLevel } from "../../../core/ring/overlap.js";
 import { Glob } from "../../../util/glob.js";
 import { Claim } from "../../edge/read-budget.js";
 import { SYNTAX } from "../arguments.js";
 import { type Args, type CommandStep, type Commands, REPLACES } from "../command.js";
-import { replicasAt } from "../levels.js";
+import type { Levels } from "../levels.js";
 import { FailureRefusal } from "../node-requests.js";
 import { checkPatterns } from "../patterns.js";
 import { asRefusal, checkReplyBytes, OK, Refusal, type Reply, sizeOf } from "../reply.js";
@@ -96,18 +96,21 @@ async function size(session: Session): Promise<Reply> {
   return count;
 }
 
-/** The level at which a listing sees every write that was acknowledged at the bucket's level. */
-function completeLevel({ node }: Session, bucket: string): Level {
-  const settings = node.edge.bucket(bucket);
-  return 2 * replicasAt(settings.consistency.write, settings) >= replicationFactor(settings.replication)
-    ? "QUORUM"
-    : "ALL";
+/**
+ * A flush lists at a level that sees every write which was acknowledged at the bucket's level. If that takes each
+ * datacenter, so do its deletes, or the others would go on reading the keys.
+ */
+function levelsOfFlush({ node, levels }: Session, bucket: string): Levels {
+  const { replication, consistency, isAgreed = false } = node.edge.bucket(bucket);
+  const writes = { replication, level: consistency.write, isAgreed };
+  const complete = overlappingLevel(writes, node.edge.config.nodes, ALL_WRITES);
+  return { read: levels.read ?? complete, write: levels.write ?? (complete === "EACH_QUORUM" ? complete : undefined) };
 }
 
-async function deleteAll(session: Session, db: number, names: readonly string[]): Promise<void> {
+async function deleteAll(session: Session, db: number, names: readonly string[], levels: Levels): Promise<void> {
   const remove = (key: string): Promise<unknown> => {
     const step: CommandStep = { key, use: REPLACES, work: (draft) => draft.edit({ kind: "delete" }) };
-    return session.submit(session.target(db, key, REPLACES, "FLUSHDB"), [step], { levels: session.levels, bytes: 0 });
+    return session.submit(session.target(db, key, REPLACES, "FLUSHDB"), [step], { levels, bytes: 0 });
   };
   for (let from = 0; from < names.length; from += DELETES_MAX) {
     const some = names.slice(from, from + DELETES_MAX);
@@ -129,9 +132,11 @@ async function flush(session: Session, databases: readonly number[], args: reado
   let hasBegun = false;
   try {
     for (const bucket of buckets) {
-      for await (const page of pagesOf(session, bucket, session.levels.read ?? completeLevel(session, bucket))) {
+      const levels = levelsOfFlush(session, bucket);
+      for await (const page of pagesOf(session, bucket, levels.read)) {
         hasBegun = true;
-        for (const db of databases) await deleteAll(session, db, session.node.keyspace.namesIn(db, bucket, page));
+        for (const db of databases)
+          await deleteAll(session, db, session.node.keyspace.namesIn(db, bucket, page), levels);
       }
     }
   } catch (thrown) {
