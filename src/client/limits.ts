@@ -72,6 +72,8 @@ export const CLIENT_LIMITS = {
   probeMsMax: 2 * SECOND_MS,
   /** The time for a probe. It is longer than for a call, because a paused node responds when it continues. */
   probeTimeoutMs: 10 * SECOND_MS,
+  /** With a list in `datacenter`, the client leaves a datacenter that is silent for this time, and probes it this often. */
+  fallbackAfterMs: SECOND_MS,
 
   /** The time after which the client asks again which nodes and buckets the cluster has. */
   refreshMs: 30 * SECOND_MS,
@@ -97,6 +99,7 @@ export const AT_LEAST_ONE: ReadonlySet<string> = new Set<keyof ClientLimits>([
   "answerBytesMax",
   "attemptsMax",
   "failuresMax",
+  "fallbackAfterMs",
   "latencyHalfLifeMs",
   "sumCallsMax",
   "sumRequestsMax",

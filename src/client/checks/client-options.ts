@@ -58,10 +58,22 @@ export function knownNodesOf(
   world: ClientWorld,
   limits: ClientLimits,
 ): KnownNodes {
-  const { datacenter, onlyGivenNodes, headersFor, cluster } = options;
+  const { onlyGivenNodes, headersFor, cluster } = options;
+  const datacenter = checkedDatacenter(options.datacenter);
   const authorize = withHeaders(authorizeWith(options, urls), headersFor);
   const ca = checkedCa(options.ca, urls);
   return new KnownNodes(urls, world, limits, datacenter, authorize, ca, onlyGivenNodes, checkedPin(cluster));
+}
+
+function checkedDatacenter(given: unknown): MurmurClientOptions["datacenter"] {
+  if (given === undefined || given === null || typeof given === "string") return given as string | undefined;
+  // The copy has no holes, and the caller cannot change it.
+  const names: unknown[] = Array.isArray(given) ? [...given] : [];
+  if (names.length === 0 || !names.every((name): name is string => typeof name === "string" && name !== ""))
+    throw badRequest(`datacenter takes a name, or a list of names such as ['eu', 'us'], not ${shown(given)}`);
+  const twice = names.find((name, index) => names.indexOf(name) < index);
+  if (twice !== undefined) throw badRequest(`datacenter lists ${shown(twice)} twice; name each datacenter once`);
+  return names;
 }
 
 function withHeaders(authorize: Authorize, headersFor: MurmurClientOptions["headersFor"]): Authorize {

@@ -18,6 +18,7 @@ import type { Endpoint } from "../connection/endpoint.js";
 import { badResponse, type ErrorFacts, errorOf } from "../errors.js";
 import type { ClientLimits } from "../limits.js";
 import { failureOf } from "../requests/attempt-failure.js";
+import { mayBeForCaller } from "../requests/foreign-responses.js";
 import type { ClientWorld } from "../time/world.js";
 import { areOtherClusters, type ClusterIdentity, identityIn, identityText, isSameCluster } from "./cluster-identity.js";
 import { ClusterVote } from "./cluster-vote.js";
@@ -44,15 +45,19 @@ interface Addresses {
   readonly isDestroyed: boolean;
   /** Gets what a member has said of the cluster, while the ring is not learned yet. */
   onEarlyFacts(facts: Partial<ClusterFacts>): void;
+  /** Gets the datacenter of the member that a check has found at an address. */
+  onLocated(endpoint: Endpoint, datacenter: string): void;
 }
 
 /** What the checks of one address have shown. */
 class Findings {
   /** The cluster that the last check has found. If it has found none, `problem` says why. */
   identity: ClusterIdentity | undefined;
-  problem: ErrorFacts | undefined;
+  problem: (ErrorFacts & { readonly isForeign?: boolean }) | undefined;
   /** What the last check has returned if it has asked for all buckets, until that is passed on. */
   facts: Partial<ClusterFacts> | undefined;
+  /** The datacenter of the node that the last check has found. */
+  datacenter: string | undefined;
   /** Whether any check has found a member of the client's cluster. */
   wasMember = false;
   /** Why the node that the last check has found is too old for this client. */
@@ -303,6 +308,15 @@ export class OwnCluster {
     if (this.isKnown) await isAnyTrue(this.addresses.given.map((endpoint) => this.check(endpoint)));
   }
 
+  /** Checks whether a node is at an address. A refusal counts, unless another cluster or a proxy without a node sends it. */
+  async responds(endpoint: Endpoint): Promise<boolean> {
+    await this.check(endpoint);
+    const { code, isForeign, status } = this.findingsOf(endpoint).problem ?? {};
+    const isAway = code === "connection" || code === "other-cluster" || (isForeign === true && !mayBeForCaller(status));
+    if (!isAway) endpoint.onResponse?.();
+    return !isAway;
+  }
+
   /** Checks an address, or joins its check under way. Resolves with whether it is a member of the client's cluster. */
   private check(endpoint: Endpoint): Promise<boolean> {
     if (this.addresses.isDestroyed) return Promise.resolve(false);
@@ -334,6 +348,7 @@ export class OwnCluster {
       const facts: Partial<ClusterFacts> = isSuccess ? Object(tryParseJson(asBuffer(outcome.body).toString())) : {};
       findings.identity = identityIn(facts);
       findings.facts = path === WHOLE_CLUSTER ? facts : undefined;
+      findings.datacenter = datacenterIn(facts);
       findings.tooOld = versionRefusal(endpoint.url, facts.version);
       if (findings.identity !== undefined) findings.problem = undefined;
       else if (isSuccess) findings.problem = badResponse("the name of its cluster", endpoint.url, false);
@@ -361,6 +376,7 @@ export class OwnCluster {
       findings.facts = undefined;
       if (found.id !== "") findings.checks = 0;
       endpoint.isTrusted = true;
+      if (findings.datacenter !== undefined) this.addresses.onLocated(endpoint, findings.datacenter);
       return true;
     }
 
@@ -405,6 +421,11 @@ export class OwnCluster {
   private findingsOf(endpoint: Endpoint): Findings {
     return this.findings.getOrInsertComputed(endpoint, () => new Findings());
   }
+}
+
+/** The datacenter of the node that has responded. The facts of a check have not been validated. */
+function datacenterIn({ nodes, self }: Partial<ClusterFacts>): string | undefined {
+  return Array.isArray(nodes) ? nodes.find((member) => member?.node === self)?.datacenter : undefined;
 }
 
 /** Waits in `VOTE_STEPS` steps, and then for the responses that have arrived. Returns a function that cancels the steps. */

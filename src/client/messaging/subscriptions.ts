@@ -5,6 +5,7 @@
 import { TIMER_MS_MAX } from "../../util/text.js";
 import { checkedTimeout, checkKey, listenForAbort } from "../checks/arguments.js";
 import { checkOptions } from "../checks/option-checks.js";
+import type { Follower } from "../cluster/fallback.js";
 import type { Endpoint } from "../connection/endpoint.js";
 import {
   badRequest,
@@ -51,7 +52,7 @@ function queryOf(name: string, isPattern: boolean): string {
  * for it. The exception is a query that the node has refused, which `tryLater` makes due again. No query is both
  * effective and changing, and without a stream none is either.
  */
-export class Subscriptions {
+export class Subscriptions implements Follower {
   /** The listeners of each query. No set is empty. */
   private readonly wanted = new Map<string, Set<Listening>>();
   private stream: Stream | undefined;
@@ -118,6 +119,13 @@ export class Subscriptions {
     this.advance();
   }
 
+  /** A stream that stayed in another datacenter would miss the messages of this client whenever the two are cut off. */
+  onMoved(): void {
+    this.leave();
+    this.tried = [];
+    this.advance();
+  }
+
   private all(): Listening[] {
     return [...this.wanted.values()].flatMap((all) => [...all]);
   }
@@ -135,7 +143,7 @@ export class Subscriptions {
   private advance(): void {
     const { stream, wanted, effective, changing } = this;
     if (wanted.size === 0) return this.leave();
-    if (stream === undefined) return this.cancelWait === undefined ? this.openAfterVote() : undefined;
+    if (stream === undefined) return this.cancelWait === undefined ? this.openAfterRing() : undefined;
     while (stream === this.stream && stream.id !== undefined && this.changesUnderWay < CHANGES_MAX) {
       const queries = this.takeDue();
       if (queries.length === 0) break;
@@ -221,6 +229,16 @@ export class Subscriptions {
     });
   }
 
+  /** Only the ring tells a client with a list of datacenters which of its addresses are its own. */
+  private openAfterRing(): void {
+    const { knownNodes, learner } = this.deps;
+    knownNodes.fallback?.followers.add(this);
+    if (knownNodes.fallback === undefined || knownNodes.isLearned) return this.openAfterVote();
+    const problem = () =>
+      knownNodes.datacenterProblem === undefined ? undefined : badRequest(knownNodes.datacenterProblem);
+    void this.afterChecks(learner.tryNow().then(problem), () => this.openAfterVote());
+  }
+
   private openAfterVote(): void {
     const { ownCluster } = this.deps.knownNodes;
     if (ownCluster.needsVote)
@@ -229,6 +247,7 @@ export class Subscriptions {
   }
 
   private open(endpoint = this.deps.knownNodes.choose([], this.tried)): void {
+    this.deps.knownNodes.fallback?.expectResponse(this.deps.world.nowMs());
     if (endpoint === undefined)
       return void this.afterChecks(this.deps.knownNodes.ownCluster.findMember(), () => this.advance());
     try {
@@ -265,7 +284,9 @@ export class Subscriptions {
     for (const set of [this.effective, this.changing, this.due, this.suspected]) set.clear();
     this.changesUnderWay = 0;
     for (const query of this.wanted.keys()) this.due.add(query);
-    if (this.wanted.size === 0) this.forgetFailures();
+    if (this.wanted.size > 0) return;
+    this.forgetFailures();
+    this.deps.knownNodes.fallback?.followers.delete(this);
   }
 
   private onEnd(error: MurmurError): void {

@@ -207,7 +207,7 @@ function send(shared: ClientDeps, sent: Request, bounds: CallBounds): Promise<Ou
     };
 
     const replicas = shared.contendedKeys.hasAny(keys, shared.world.nowMs()) ? shared.knownNodes.keepersOf(keys) : [];
-    const what = { kind: "bulk", isWrite, replicas, safeguard: "idempotent" } as const;
+    const what = { kind: "bulk", isWrite, replicas, safeguard: "idempotent", mayBeLocal: () => false } as const;
     const waitsUntilMs = isWrite ? shared.world.nowMs() + ALONE_MS : undefined;
     const isContended = replicas.length > 0;
     const isBrief = !isContended && keys.length <= SMALL_BATCH_ITEMS_MAX;

@@ -37,8 +37,11 @@ export interface MurmurClientOptions extends LevelOptions {
   readonly cluster?: string | undefined;
   /** The content of the cluster's `ca.crt` (PEM), for `https://`. Default: the certificate authorities of the system. */
   readonly ca?: string | Uint8Array | undefined;
-  /** Send requests only to nodes of this datacenter, so that `LOCAL_QUORUM` always means the same one. Local levels need it in a cluster of several. */
-  readonly datacenter?: string | undefined;
+  /**
+   * Send requests only to nodes of this datacenter, so that `LOCAL_QUORUM` always means the same one. Local levels need it
+   * in a cluster of several. With a list, the client falls back to the next one while no node of its own responds.
+   */
+  readonly datacenter?: string | readonly string[] | undefined;
   /** The access token, or a function that returns the current one. The function is called for each request. */
   readonly token?: string | (() => string | undefined) | undefined;
   /** Send the token over `http://` to other machines too, where anybody on the way can read it. Default: false. */
