@@ -92,12 +92,15 @@ export class ReplicaCalls {
     };
   }
 
-  /** Asks a node to keep a hint. The call is reported only while the client waits. */
-  askToKeep(node: NodeId, request: KeepHint, onKept: (isKept: boolean) => void): void {
+  /**
+   * Asks a node to keep a hint, and waits for `leastMs` even if the deadline comes earlier. The call is reported only
+   * while the client waits.
+   */
+  askToKeep(node: NodeId, request: KeepHint, onKept: (isKept: boolean) => void, leastMs = 0): void {
     const call = this.newCall(node, "hint");
     call.hintFor = request.target;
     if (!this.finished) this.hintCalls.push(call);
-    this.send(node, request, (reply) => {
+    this.host.call(node, request, Math.max(leastMs, this.remainingMs), (reply) => {
       const isKept = reply?.kind === "keep-hint-reply" && reply.kept[0] === true;
       if (reply !== undefined) call.respondedMs = this.time.elapsedMs;
       call.state = isKept ? "same" : "failed";

@@ -2,7 +2,8 @@
  * Rerouting of hints whose target will not take them, because it no longer owns the record.
  *
  * At ANY a hint may be the only copy of a write, so it becomes a hint for each present replica. A node that leaves the
- * cluster does the same with its hints for a replica that is down: it cannot wait for that replica.
+ * cluster does the same with its hints for a replica that is down: it cannot wait for that replica. A node outside the
+ * datacenters of the bucket makes no new hints, and sends the state to the replicas itself.
  */
 
 import { each } from "../../util/each.js";
@@ -14,9 +15,10 @@ import type { HintStore } from "../replica/hints.js";
 import { ownsAt } from "../replica/readiness.js";
 import { partitionIn, placementIn } from "../replica/storage-keys.js";
 import type { Ring } from "../ring/ring.js";
+import type { Entry } from "../rpc/messages.js";
 
 export interface ReroutingDeps
-  extends Pick<SyncDeps, "ring" | "limits" | "replica" | "throttle" | "isAlive" | "entryAges"> {
+  extends Pick<SyncDeps, "ring" | "rpc" | "limits" | "replica" | "throttle" | "isAlive" | "entryAges"> {
   readonly hints: HintStore;
 }
 
@@ -72,18 +74,27 @@ export function rerouteHints(
  * by sync.
  */
 function reroute(deps: ReroutingDeps, { target, sent }: Stranded, onDone: (isRerouted: boolean) => void): void {
-  const { hints, ring, replica, isAlive, entryAges } = deps;
+  const { hints, ring, isAlive, entryAges } = deps;
   const { entry } = sent;
   const replicas = ring.replicasOf(placementIn(entry.storageKey), partitionIn(entry.storageKey, ring.partitions));
   const takers = replicas.filter((replicaId) => replicaId !== target && (!isOutside(ring) || isAlive(replicaId)));
-  const give = (replicaId: NodeId, onTaken: (isTaken: boolean) => void) =>
-    replicaId === ring.self
-      ? replica.merge("hint", [entry], ([result]) => onTaken(result?.status === "ok"))
-      : hints.keep(replicaId, [entry], ([isKept]) => onTaken(isKept === true));
-  each(takers, give, (taken) => {
+  const giveTo = (taker: NodeId, onTaken: (isTaken: boolean) => void) => give(deps, taker, entry, onTaken);
+  each(takers, giveTo, (taken) => {
     // No replica will ever take a hint that is too old.
     const isDone = taken.includes(true) || (!entryAges.isClockOff && !entryAges.isAcceptable(entry.createdAtUs));
     if (isDone) hints.onDelivered(target, sent);
     onDone(isDone);
+  });
+}
+
+function give(deps: ReroutingDeps, taker: NodeId, entry: Entry, onTaken: (isTaken: boolean) => void): void {
+  const { hints, ring, rpc, replica, limits, isAlive } = deps;
+  if (taker === ring.self) return replica.merge("hint", [entry], ([result]) => onTaken(result?.status === "ok"));
+  if (!ring.isForeign(ring.self, placementIn(entry.storageKey)))
+    return hints.keep(taker, [entry], ([isKept]) => onTaken(isKept === true));
+  if (!isAlive(taker)) return onTaken(false);
+  rpc.call(taker, { kind: "merge", cause: "hint", entries: [entry] }, limits.syncDeadlineMs, (reply) => {
+    const status = reply?.kind === "merge-reply" ? reply.results[0]?.status : undefined;
+    onTaken(status === "ok" || status === "superseded");
   });
 }

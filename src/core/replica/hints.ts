@@ -40,13 +40,15 @@ export interface HintDeps extends SearchDeps {
   readonly bucketRefusal: (bucket: string) => string | undefined;
   /** Whether a record is of a dropped bucket, so that its hint counts as kept without being stored. */
   readonly isForgotten?: (storageKey: Uint8Array) => boolean;
+  /** Whether this node is outside the datacenters of a record's bucket. It still delivers the hints that it has. */
+  readonly isForeign?: (storageKey: Uint8Array) => boolean;
   readonly hybridClock: Pick<HybridClock, "observe">;
   readonly entryAges: EntryAges;
   readonly isAlive: (node: NodeId) => boolean;
 }
 
 /** Why a hint is not kept. */
-type Refusal = "age" | "bytes" | "count" | "busy" | "disk" | "malformed";
+type Refusal = "age" | "bytes" | "count" | "busy" | "disk" | "malformed" | "foreign";
 
 /** How many hints may expire in one turn. */
 const EXPIRED_PER_TURN = 1024;
@@ -200,6 +202,8 @@ export class HintStore {
     const { storageKey, state, createdAtUs } = entry;
     if (target === ownership.self || !isStorageKey(storageKey) || !ownsAt(ownership, storageKey, target))
       return onDone("malformed");
+    // A coordinator of the previous release asks any node, and so may one that has not heard of a change of the layout.
+    if (this.deps.isForeign?.(storageKey)) return onDone("foreign");
     if (entryAges.refuses(createdAtUs)) return onDone("age");
     const bucket = bucketIn(storageKey);
     if (this.deps.isForgotten?.(storageKey)) return onDone();

@@ -15,6 +15,7 @@ import { type Features, NO_FEATURES } from "../config/bucket-features.js";
 import type { ClusterConfig, Replication } from "../config/cluster.js";
 import type { NodeId } from "../ports.js";
 import { type Layout, type LayoutMember, type LayoutSpec, partitionOf, replicasIn } from "./layout.js";
+import { homesOf } from "./residency.js";
 import { firstTopology, PHASES, type Phase, type Topology } from "./topology.js";
 
 /** The input of the layout, all of which is in cluster.yaml. */
@@ -185,17 +186,28 @@ export class Ring {
   }
 
   /**
-   * The members that may keep hints for a partition's replicas: all that are not replicas themselves. All coordinators
-   * choose the same node for a partition, so its hints can be merged. For each partition the list begins with another
-   * member, so that the hints are spread over all nodes. A member that is about to leave gets no more hints.
+   * The members that may keep hints for a partition's replicas: all in its datacenters that are not replicas
+   * themselves. All coordinators choose the same node for a partition, so its hints can be merged. For each partition the
+   * list begins with another member, so that the hints are spread over all nodes. A member that is about to leave gets no
+   * more hints.
    */
   *hintCandidates(placement: number, partition: number): Iterable<NodeId> {
     const { members } = this.present.new ?? this.present.old;
     const replicas = this.replicasOf(placement, partition);
     for (let offset = 0; offset < members.length; offset++) {
       const { id } = members[(partition + offset) % members.length] as LayoutMember;
-      if (!replicas.includes(id)) yield id;
+      if (!replicas.includes(id) && !this.isForeign(id, placement)) yield id;
     }
+  }
+
+  /** Whether a node is outside the datacenters of a placement, so that it must not store its keys: see residency.ts. */
+  isForeign(node: NodeId, placement: number): boolean {
+    return this.index.homes[placement]?.has(this.datacenterOf(node)) === false;
+  }
+
+  /** Whether this node is foreign to a bucket. */
+  isForeignTo(bucket: string): boolean {
+    return this.isForeign(this.self, this.placementOf(bucket));
   }
 
   /** The partitions of which a node is a replica, in ascending order. */
@@ -234,6 +246,7 @@ interface Index {
   readonly other: Layout | undefined;
   readonly members: readonly LayoutMember[];
   readonly datacenters: ReadonlyMap<NodeId, string>;
+  readonly homes: ReturnType<typeof homesOf>;
   readonly replicas: Layout["owners"];
   /** The partitions that each node owns, indexed by placement. */
   readonly owned: ReadonlyMap<NodeId, readonly number[][]>;
@@ -262,5 +275,7 @@ function indexOf(topology: Topology): Index {
   }
 
   const datacenters = new Map(members.map(({ id, datacenter }) => [id, datacenter]));
-  return { forReads, other, members, datacenters, replicas, owned, shared: new Map(), placementBySetting: new Map() };
+  const homes = homesOf(other === undefined ? [forReads] : [forReads, other]);
+  const caches = { shared: new Map(), placementBySetting: new Map() };
+  return { forReads, other, members, datacenters, homes, replicas, owned, ...caches };
 }

@@ -18,6 +18,7 @@ import { contentBesideExpiry, editedJsonOf, lazyValueIn } from "../../core/crdt/
 import { contentOf, stringValue, unlessExpired, VALUE_JSON, type Value } from "../../core/crdt/redis/redis-value.js";
 import type { Epoch } from "../../core/node/late-writes.js";
 import { LargeKeyWarnings } from "../../core/replica/packed/large-keys.js";
+import { withoutForeignKeys } from "../../core/ring/residency.js";
 import type { Edge } from "../edge/edge.js";
 import { retryConflicts } from "../edge/queues/conflict-retries.js";
 import { KeyClaims } from "../edge/queues/key-claims.js";
@@ -91,7 +92,8 @@ export class KeyChanges {
     private readonly edge: Pick<Edge, "limits" | "wallMs" | "node" | "meter" | "log" | "lateWrites">,
     private readonly counts: Pick<Statistics, "countReads">,
   ) {
-    const { meter, log } = edge;
+    const { meter } = edge;
+    const log = withoutForeignKeys(edge.log, (bucket) => edge.node.isForeignTo(bucket));
     this.claims = new KeyClaims(edge.node.pubsub, edge.limits, "turns on keys");
     this.lastVersions = new LastVersions(edge.node);
     this.largeKeys = new LargeKeyWarnings({ meter, log, clock: { nowMs: () => performance.now() } });

@@ -26,6 +26,7 @@ import { isDirected, type Mutant } from "./mutant.js";
 import { PROPOSER_MUTANTS } from "./proposer-mutants.js";
 import { RANGE_MUTANTS } from "./range-mutants.js";
 import { REDO_MUTANTS } from "./redo-mutants.js";
+import { REGIONAL_MUTANTS } from "./regional-mutants.js";
 import { REGRESSION_MUTANTS } from "./regression-mutants.js";
 import { HEAL_MUTANTS, SYNC_MUTANTS } from "./repair-mutants.js";
 import { REPEATED_WRITE_MUTANTS } from "./repeated-write-mutants.js";
@@ -88,6 +89,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DEAD_VALUE_MUTANTS,
   ...LIFE_MUTANTS,
   ...LAYOUT_MUTANTS,
+  ...REGIONAL_MUTANTS,
   ...REPEATED_WRITE_MUTANTS,
   ...CALL_MUTANTS,
   ...LATE_WRITE_MUTANTS,
