@@ -96,7 +96,6 @@ const TOO_COMPLEX: readonly string[] = [
   "src/core/crdt/packed/packed-merge.ts: walkBoth",
   "src/server/layout/bucket-creation.ts: creation",
   "src/sim/checkers/index-entries.ts: wrongEntryAt",
-  "src/web/dashboard/key-value.ts: KeyValue",
   "test/cluster/torture/torturer.ts: disturb",
   "test/core/coordinator/ids.test.ts: test",
   "test/server/http/openapi.test.ts: property",

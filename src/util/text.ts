@@ -1,5 +1,7 @@
 /**
  * Texts that people write: durations, and misspelt names.
+ *
+ * The pages load a copy of this file (build.mjs), so it must import nothing and use nothing of Node.js.
  */
 
 /** The longest delay a Node.js timer can hold; a longer one would fire at once. */

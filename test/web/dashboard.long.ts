@@ -1,96 +1,17 @@
 /** The dashboard in Chromium, before a real cluster: each screen, and each action. */
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
-import type { Page } from "playwright-core";
+import { test } from "node:test";
 import type { OwnersStatus } from "../../src/api/reports/reports.js";
 import type { Overview } from "../../src/api/reports/survey-reports.js";
-import { MurmurClient } from "../../src/client/client.js";
 import { computeLayout, isRefusal, partitionOf, replicasIn } from "../../src/core/ring/layout.js";
 import { commandName } from "../../src/server/http/web-files.js";
-import type { TestCluster } from "../../src/testing/test-cluster.js";
 import { tokenOf } from "../../src/util/hash.js";
 import { list } from "../../src/util/words.js";
 import { Deadline, eventually } from "../eventually.js";
-import { DETECTS_FAILURES, PATIENCE_MS } from "../patience.js";
-import { startCluster } from "../patient-cluster.js";
-import { openTab, skip, startBrowser, type Tab, WIDE } from "./browser.js";
+import { skip, WIDE } from "./browser.js";
+import { changeOverview, enter, type Scene, save, startScene, status } from "./scene.js";
 
 const MARKUP = `<img src=x onerror="alert(1)"><script>alert(2)</script>`;
-/** Browsers log each response with such a status. */
-const status = (...codes: readonly (number | string)[]) => new RegExp(`status of (${codes.join("|")})`);
-
-interface Scene extends Tab {
-  readonly cluster: TestCluster;
-  readonly db: MurmurClient;
-  /** A request of an administrator to n1. */
-  ask(method: string, path: string): Promise<Response>;
-  /** Opens the screen of this address. */
-  go(...address: readonly string[]): Promise<void>;
-  /** Waits until the screen has this text. */
-  sees(text: string | RegExp): Promise<void>;
-  press(button: string): Promise<void>;
-  /** Whether the user agrees when the page asks. */
-  readonly user: { agrees: boolean };
-}
-
-async function startScene(context: TestContext): Promise<Scene> {
-  const cluster = await startCluster(
-    {
-      buckets: {
-        users: { type: "register" },
-        carts: { type: "siblings", ttl: "5h" },
-        visits: { type: "counter" },
-        tags: { type: "set" },
-        profiles: { type: "map" },
-        timelines: { type: "row" },
-        orders: { indexes: { byCustomer: ["customer.id", "-createdAt"] } },
-        locks: { type: "register", writes: "agreed" },
-      },
-      tokens: { admin: ["admin"], viewer: ["read", "metrics"], shop: ["read:users"] },
-    },
-    DETECTS_FAILURES,
-  );
-  context.after(() => cluster.stop());
-  const token = cluster.tokens.admin as string;
-  const db = new MurmurClient({ nodes: cluster.urls, token, timeoutMs: PATIENCE_MS });
-  context.after(() => db.close());
-  const browser = await startBrowser();
-  context.after(() => browser.close());
-  const url = cluster.urls[0] as string;
-  const tab = await openTab(browser, url, { permissions: ["clipboard-read", "clipboard-write"] });
-  const { page } = tab;
-  const user = { agrees: true };
-  page.on("dialog", (dialog) => (user.agrees ? dialog.accept() : dialog.dismiss()));
-  return {
-    ...tab,
-    user,
-    cluster,
-    db,
-    ask: (method, path) => fetch(url + path, { method, headers: { authorization: `Bearer ${token}` } }),
-    go: async (...address) => void (await page.goto(`${url}/#/${address.map(encodeURIComponent).join("/")}`)),
-    sees: (text) => sees(page, text),
-    press: (name) => page.getByRole("button", { name, exact: true }).first().click(),
-  };
-}
-
-async function sees(page: Page, text: string | RegExp): Promise<void> {
-  try {
-    await page.getByRole("main").filter({ hasText: text }).waitFor();
-  } catch {
-    assert.fail(`${text} is not on the screen:\n${await page.locator("body").innerText()}`);
-  }
-}
-
-async function enter({ page }: Tab, token = ""): Promise<void> {
-  await page.getByLabel("Token", { exact: true }).fill(token);
-  await page.keyboard.press("Enter");
-}
-
-async function save({ page, press }: Scene, button: string, text: string): Promise<void> {
-  await press(button);
-  await page.locator("textarea").fill(text);
-  await press("Save");
-}
 
 const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
   async "it asks for a token, and says what a token with few roles cannot show"(scene) {
@@ -463,8 +384,8 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await look("locks");
     await page.getByRole("link", { name: "scheduler" }).click();
     await sees('"holder"');
-    await lock.renew();
     await press("Delete");
+    await lock.renew();
     await press("Yes, delete it");
     await sees("The value has changed since you read it");
     await lock.release();
@@ -790,17 +711,6 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
 
 const BUCKETS = Array.from({ length: 1000 }, (_, index) => `tenant-${(index * 7) % 1000}`);
 
-/** Lets the node seem to stream another overview. */
-async function changeOverview({ page }: Scene, change: (overview: Overview) => Overview): Promise<void> {
-  const streamed =
-    "fetch('v1/cluster/events', { headers: { authorization: 'Bearer ' + sessionStorage['murmur-token'] } })";
-  const overview = await page.evaluate<Overview>(`Promise.all([import('./web/dashboard/live.js'), ${streamed}]).then(
-      ([{ readEvents }, answer]) => new Promise((done) => readEvents(answer, (name, data) => name === 'overview' && done(data)).catch(() => {})))`);
-  const body = `event: overview\ndata: ${JSON.stringify(change(overview))}\n\n`;
-  await page.route("**/v1/cluster/events", (route) => route.fulfill({ body, contentType: "text/event-stream" }));
-  await page.reload();
-}
-
 /** Lets the node seem to respond with a longer list: its first item, once with each of these changes. */
 async function multiply({ page, ask }: Scene, path: string, list: string, changes: readonly object[]): Promise<void> {
   const report = (await (await ask("GET", path)).json()) as Record<string, object[]>;
@@ -842,6 +752,15 @@ function hundredLike(overview: Overview): Overview {
 }
 
 test("the dashboard", { skip }, async (context) => {
-  const scene = await startScene(context);
+  const scene = await startScene(context, {
+    users: { type: "register" },
+    carts: { type: "siblings", ttl: "5h" },
+    visits: { type: "counter" },
+    tags: { type: "set" },
+    profiles: { type: "map" },
+    timelines: { type: "row" },
+    orders: { indexes: { byCustomer: ["customer.id", "-createdAt"] } },
+    locks: { type: "register", writes: "agreed" },
+  });
   for (const [name, step] of Object.entries(STEPS)) await context.test(name, () => step(scene));
 });

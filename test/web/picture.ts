@@ -38,14 +38,14 @@ try {
 
   await cluster.start("n2");
   await writeSiblings();
-  await tab.page.setViewportSize({ ...VIEWPORT, height: 920 });
+  await tab.page.setViewportSize({ ...VIEWPORT, height: 975 });
   await tab.page.goto(`${cluster.urls[0]}/#/keys/carts/ada`);
   await tab.page.locator(".vector-clock").waitFor();
   await tab.page.getByRole("link", { name: "All is well." }).waitFor();
   await save(tab.page, "dashboard-siblings");
 
   await cluster.kill("n3");
-  await tab.page.setViewportSize({ ...VIEWPORT, height: 840 });
+  await tab.page.setViewportSize({ ...VIEWPORT, height: 875 });
   await tab.page.goto(`${cluster.urls[0]}/#/ring/users/ada`);
   await tab.page.getByRole("figure").getByText("n3 is down.").waitFor();
   await tab.page.getByRole("link", { name: "n3 is down or cut off. Every key still answers." }).waitFor();

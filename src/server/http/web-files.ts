@@ -12,7 +12,7 @@ import { delimiter, dirname, extname, join, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 
 /** The files of util/ that the pages import too. Each has its path below src/, so that those imports find it. */
-export const SHARED_WITH_PAGES: readonly string[] = ["words", "field-words", "trace", "event-parser"].map(
+export const SHARED_WITH_PAGES: readonly string[] = ["words", "text", "field-words", "trace", "event-parser"].map(
   (name) => `util/${name}.js`,
 );
 

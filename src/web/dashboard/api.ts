@@ -119,7 +119,7 @@ export interface Loaded<Value> {
 export function useLoaded<Value>(
   name: string,
   load: () => Promise<Value>,
-  { everyMs, round }: { readonly everyMs?: number; readonly round?: unknown } = {},
+  { everyMs, round }: { readonly everyMs?: number | undefined; readonly round?: unknown } = {},
 ): Loaded<Value> {
   const [last, setLast] = useState<Loaded<Value> & { readonly name?: string }>({});
   useEffect(() => {
@@ -128,8 +128,8 @@ export function useLoaded<Value>(
     const tell = (loaded: Loaded<Value>) => {
       if (!isWanted) return;
       setLast({ name, ...loaded });
-      // A role or a route that is missing does not come soon.
-      const isLasting = loaded.error instanceof Refusal && [403, 404].includes(loaded.error.status);
+      // A wrong name stays wrong, and a role or a route that is missing does not come soon.
+      const isLasting = loaded.error instanceof Refusal && [400, 403, 404].includes(loaded.error.status);
       const isUnanswered = loaded.error instanceof Refusal && loaded.error.status === 0;
       if (everyMs !== undefined || isUnanswered)
         timer = setTimeout(again, isLasting ? LASTING_MS : (everyMs ?? UNANSWERED_MS));

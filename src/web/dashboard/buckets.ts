@@ -3,6 +3,7 @@
  */
 import type { BucketReport, BucketsReport, SettingReport } from "#built/api/reports/bucket-reports.js";
 import type { ClusterStatus } from "#built/api/reports/reports.js";
+import { inDays } from "../../util/text.js";
 import { h, html, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { Head, linkTo } from "../parts/shell.js";
@@ -68,9 +69,12 @@ function twoWrites({ settings: { type, cells, writes } }: Row): string | undefin
 }
 
 /** A value, and below it where it comes from, unless it is a default. */
-function withOrigin(setting: SettingReport | undefined, text = setting?.value): VNode | string | undefined {
+function withOrigin(
+  setting: SettingReport | undefined,
+  text = setting && inDays(setting.value),
+): VNode | string | undefined {
   const origin =
-    setting?.insteadOf === undefined ? setting && ORIGINS[setting.origin] : `overrides ${setting.insteadOf}`;
+    setting?.insteadOf === undefined ? setting && ORIGINS[setting.origin] : `overrides ${inDays(setting.insteadOf)}`;
   return origin === undefined ? text : html`<div>${text}<div class="quiet small">${origin}</div></div>`;
 }
 

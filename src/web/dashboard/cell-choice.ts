@@ -43,5 +43,6 @@ export function CellChoice({ path, query: { prefix, reverse }, onChoice }: CellC
 async function countText(path: string, prefix: string | undefined): Promise<string> {
   const { count, next } = await ask<CellPageResponse & { count: number }>(path + queryOf({ prefix, count: "true" }));
   const cells = `${count.toLocaleString("en-US")} ${count === 1 ? "cell" : "cells"}`;
-  return next === null ? cells : `at least ${cells}; murmur range --count counts all`;
+  const counted = `${cells} at ${new Date().toLocaleTimeString()}`;
+  return next === null ? counted : `at least ${counted}; murmur range --count counts all`;
 }

@@ -8,6 +8,7 @@ import { Command } from "../parts/controls.js";
 import { whileSeen } from "../parts/hooks.js";
 import { linkTo, Section } from "../parts/shell.js";
 import { ask, queryOf, Refusal } from "./api.js";
+import { hasExpired } from "./expiry.js";
 import { type Column, table } from "./table.js";
 import { keyText, withCode } from "./texts.js";
 import { Value } from "./values.js";
@@ -27,7 +28,7 @@ export interface Followed {
   readonly round: number;
   /** Whether the feed is being read, or why it is not. */
   readonly state: "beginning" | "live" | Error;
-  /** Whether changes were skipped, because more come than the page can show. */
+  /** Whether changes were skipped, because more have come than the page can show or the feed keeps. */
   readonly hasSkipped: boolean;
 }
 
@@ -44,19 +45,27 @@ export function useChanges(bucket: string, key: string | undefined, hasFeed: boo
       followed = change(followed);
       setLast({ name, followed });
     };
-    return whileSeen((signal) => follow(bucket, key, signal, update));
+    // A tab that was hidden goes on where it has stopped, or it would say that nothing has changed meanwhile.
+    const cursor = { after: "now" };
+    return whileSeen((signal) => follow({ bucket, key, cursor }, signal, update));
   }, [name]);
   return last.name === name ? last.followed : BEGINNING;
 }
 
+interface Feed {
+  readonly bucket: string;
+  readonly key: string | undefined;
+  readonly cursor: { after: string };
+}
+
 async function follow(
-  bucket: string,
-  key: string | undefined,
+  { bucket, key, cursor }: Feed,
   stop: AbortSignal,
   update: (change: (before: Followed) => Followed) => void,
 ): Promise<void> {
   const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
-  for (let after = "now"; !stop.aborted;) {
+  while (!stop.aborted) {
+    const { after } = cursor;
     try {
       const query = queryOf({ after, key, limit: String(PAGE_CHANGES), wait: "10s" });
       const signal = AbortSignal.any([stop, AbortSignal.timeout(20_000)]);
@@ -71,14 +80,14 @@ async function follow(
         state: "live",
         hasSkipped: hasSkipped || isSkipping,
       }));
-      after = isSkipping ? "now" : page.next;
+      cursor.after = isSkipping ? "now" : page.next;
       if (page.changes.length > 0) await pause(PAUSE_MS);
     } catch (error) {
       if (stop.aborted) return;
-      update((before) => ({ ...before, state: error as Error }));
       const status = error instanceof Refusal ? error.status : 0;
+      update((before) => ({ ...before, state: error as Error, hasSkipped: before.hasSkipped || status === 410 }));
       if (status === 401 || status === 403) return;
-      if (status === 410) after = "now";
+      if (status === 410) cursor.after = "now";
       await pause(RETRY_MS);
     }
   }
@@ -102,16 +111,17 @@ interface ChangesProps {
   /** The only key whose changes are shown. */
   readonly only: string | undefined;
   readonly followed: Followed;
+  readonly nowMs: number;
 }
 
-export function Changes({ bucket, only, followed: { changes, state, hasSkipped } }: ChangesProps): VNode {
+export function Changes({ bucket, only, followed: { changes, state, hasSkipped }, nowMs }: ChangesProps): VNode {
   const columns: Column<Arrived>[] = [
     { title: "Key", cell: (change) => nameOf(bucket, change) },
-    { title: "Now", cell: stateOf },
+    { title: "Now", cell: (change) => stateOf(change, nowMs) },
     { title: "Seen at", cell: ({ at }) => at },
   ];
   const shown = changes.length < SHOWN_MAX ? "" : `the last ${counted(SHOWN_MAX, "key")}, `;
-  const note = `${shown}as they come${hasSkipped ? "; some were skipped, because so many come" : ""}`;
+  const note = `${shown}as they come${hasSkipped ? "; some were skipped, because the page could not keep up" : ""}`;
   const none = state === "beginning" ? "Asking…" : "None since you opened this screen.";
   const words = [shellWord(bucket), ...(only === undefined ? [] : [`--key=${shellWord(only)}`])].join(" ");
   const content = [
@@ -129,10 +139,14 @@ function nameOf(bucket: string, { key, sort }: ChangeResponse): VNode {
   return html`<a class="mono key" href=${href}>${keyText(key)}${sort !== undefined && html` · ${keyText(sort)}`}</a>`;
 }
 
-function stateOf(change: ChangeResponse): VNode | VNode[] {
+function stateOf(change: ChangeResponse, nowMs: number): VNode | VNode[] {
   const { kind, from, to, siblings = [change] } = change;
-  // The page does not ask for JSON values, so each has its bytes.
-  if (kind === "put") return (siblings as ValueResponse[]).map((content) => h(Value, { content, form: "short" }));
+  if (kind === "put") {
+    // The page does not ask for JSON values, so each has its bytes. Only the feed of an agreed bucket reports an expiry.
+    const left = (siblings as ValueResponse[]).filter((content) => !hasExpired(content, nowMs));
+    if (left.length === 0) return html`<span class="quiet">expired</span>`;
+    return left.map((content) => h(Value, { content, form: "short" }));
+  }
   if (kind === "delete") return html`<span class="quiet">deleted</span>`;
   const bounds = html`${from !== undefined && html` from ${keyText(from)}`}${to !== undefined && html` before ${keyText(to)}`}`;
   return html`<span class="quiet">all cells${bounds} are cleared</span>`;

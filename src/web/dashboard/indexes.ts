@@ -3,8 +3,8 @@
  */
 
 import type { IndexesReport, IndexReport } from "#built/api/reports/index-reports.js";
-import type { ClusterStatus } from "#built/api/reports/reports.js";
-import type { FoundResponse, ValueResponse } from "#built/api/responses.js";
+import type { Overview } from "#built/api/reports/survey-reports.js";
+import type { FoundResponse } from "#built/api/responses.js";
 import { parametersOfTyped, type TypedQuery, wordThatIsNoText } from "../../util/field-words.js";
 import { grouped } from "../../util/words.js";
 import { h, html, useEffect, useState, type VNode } from "../lib/preact.js";
@@ -12,13 +12,15 @@ import { Command } from "../parts/controls.js";
 import { Head, linkTo, Section } from "../parts/shell.js";
 import { ask, filledPage, useReport } from "./api.js";
 import { settingsOf } from "./buckets.js";
+import { shortValues, valuesIn } from "./key-previews.js";
 import { moreMayFollow, PAGE_ITEMS, usePages } from "./keys.js";
 import { LongList } from "./long-list.js";
 import { type Column, table } from "./table.js";
 import { keyText, whenLoaded, withCode } from "./texts.js";
-import { Value } from "./values.js";
 
 const STATUS_EVERY_MS = 2000;
+const ABOUT_WORDS =
+  'Numbers and quotes are read as in JSON: 17 is a number, and "17" is the text 17, without the quotes.';
 
 /** A query as the form has it, and the place of its page. */
 interface PageQuery extends TypedQuery {
@@ -31,7 +33,7 @@ const WHOLE_INDEX: PageQuery = { equal: [], isReverse: false };
 function linkToKey(bucket: string, { key, key64, sort }: Pick<FoundResponse, "key" | "key64" | "sort">): VNode {
   if (key === undefined) return html`<span class="mono key">base64url:${key64}</span>`;
   const href = linkTo("keys", bucket, key, ...(sort === undefined ? [] : [sort]));
-  return html`<a class="mono key" href=${href}>${keyText(key)}${sort !== undefined && ` / ${keyText(sort)}`}</a>`;
+  return html`<a class="mono key" href=${href}>${keyText(key)}${sort !== undefined && html` / ${keyText(sort)}`}</a>`;
 }
 
 function stateOf({ state, progress, waitsFor = "" }: IndexReport) {
@@ -81,30 +83,33 @@ interface IndexName {
   readonly name: string;
 }
 
-export function IndexScreen({ cluster, bucket, name }: IndexName & { readonly cluster: ClusterStatus }): VNode {
-  const fields = settingsOf(cluster, bucket).indexes?.find((index) => index.name === name)?.fields;
+interface IndexProps extends IndexName {
+  readonly overview: Overview;
+}
+
+export function IndexScreen({ overview, bucket, name }: IndexProps): VNode {
+  const fields = settingsOf(overview.cluster, bucket).indexes?.find((index) => index.name === name)?.fields;
   const link = html`<a class="mono key" href=${linkTo("keys", bucket)}>${bucket}</a>`;
   if (fields === undefined)
     return h(Head, { title: "No such index" }, html`The bucket ${link} has no index of this name.`);
   return html`<div class="stack">
     ${h(Head, { title: name }, html`This index finds the keys of ${link} by <span class="mono key">${fields.join(", ")}</span>.`)}
-    ${h(Results, { key: JSON.stringify([bucket, name, fields]), bucket, name, fields })}
+    ${h(Results, { key: JSON.stringify([bucket, name, fields]), overview, bucket, name, fields })}
   </div>`;
 }
 
-function Results({ bucket, name, fields }: IndexName & { readonly fields: readonly string[] }): VNode {
+function Results({ overview, bucket, name, fields }: IndexProps & { readonly fields: readonly string[] }): VNode {
   const columns: Column<FoundResponse>[] = [
     { title: "Key", cell: (item) => linkToKey(bucket, item) },
-    {
-      title: "Value",
-      cell: (item) => (item.siblings ?? [item as ValueResponse]).map((content) => h(Value, { content, form: "short" })),
-    },
+    { title: "Value", cell: shortValues },
   ];
-  const { actions, content, start, goTo } = usePages(
-    (pageStart) => itemsAt({ bucket, name }, pageQueryOf(pageStart)),
-    (page) => (page.items.length === 0 ? nothingFound(page) : table("Matches", page.items, columns)),
-    0,
-  );
+  const { actions, content, start, goTo } = usePages({
+    overview,
+    round: 0,
+    load: (pageStart: string | undefined) => itemsAt({ bucket, name }, pageQueryOf(pageStart)),
+    valuesOf: ({ items }) => items.flatMap(valuesIn),
+    draw: (page) => (page.items.length === 0 ? nothingFound(page) : table("Matches", page.items, columns)),
+  });
   const form = h(QueryForm, { fields, start, onQuery: (query: PageQuery) => goTo(JSON.stringify(query)) });
   return html`${form}${h(Section, { title: "Matches", note: "in the order of the index", actions }, content)}`;
 }
@@ -168,5 +173,6 @@ function QueryForm({ fields, start, onQuery }: QueryFormProps): VNode {
     <label class="check"><input type="checkbox" checked=${draft.isReverse}
       onChange=${() => setDraft({ ...draft, isReverse: !draft.isReverse })} /> Reverse</label>
     <button type="submit" class="main">Find</button>
-  </form>`;
+  </form>
+  <p class="quiet small">${ABOUT_WORDS}</p>`;
 }

@@ -1,19 +1,31 @@
 /**
  * The value of a key, and its changes: edit, keep one of the siblings, delete.
  *
- * A change is not made if the value has changed since it was shown. The screen then shows the newer value, and keeps the edit.
+ * A change is based on the value that was shown when the user began it, although the screen goes on reading. If the value
+ * has changed since, the change is not made. The screen then shows the newer value, and keeps the edit.
  */
 import type { StampReport } from "#built/api/reports/reports.js";
 import type { ValueResponse } from "#built/api/responses.js";
-import { dotText, duration } from "../../util/words.js";
-import { h, html, useEffect, useRef, useState, type VNode } from "../lib/preact.js";
+import { durationText, inDays } from "../../util/text.js";
+import { dotText } from "../../util/words.js";
+import { type ComponentChildren, h, html, useLayoutEffect, useRef, useState, type VNode } from "../lib/preact.js";
 import { Fork } from "../parts/fork.js";
 import { Section } from "../parts/shell.js";
-import { useUnsavedText } from "../parts/unsaved-text.js";
 import { Refusal } from "./api.js";
-import { makeChange, type Outcome, type Shown, type ValueChange } from "./key-change.js";
+import { type Draft, Editor } from "./editor.js";
+import { exactTime, expiryWords, lastExpiry } from "./expiry.js";
+import {
+  hasGone,
+  type Intent,
+  isSameValue,
+  makeChange,
+  type Outcome,
+  type Shown,
+  type Stored,
+  type ValueChange,
+} from "./key-change.js";
 import { ago, Failure } from "./texts.js";
-import { base64Of, sizeOf, textOf, Value } from "./values.js";
+import { sizeOf, textOf, Value } from "./values.js";
 
 interface KeyValueProps extends Shown {
   readonly nowMs: number;
@@ -21,6 +33,13 @@ interface KeyValueProps extends Shown {
   readonly failure: Error | undefined;
   /** The key has to be read again. */
   onChanged(outcome: Outcome): void;
+}
+
+/** A change that the user has begun. */
+interface Begun {
+  readonly kind: "edit" | "delete";
+  /** The value that the change may replace. */
+  readonly base: Stored;
 }
 
 /** Types that take operations in the place of values, each with an example. */
@@ -32,99 +51,149 @@ const OPERATIONS: Readonly<Record<string, string>> = {
 const EDITED_MAX = 200_000;
 /** After so many changes in a row that came too late, the user may insist: a busy key changes faster than anybody clicks. */
 const OUTDATED_MAX = 2;
+const CHANGED = "The value has changed since you began your change. This is the newer value.";
+const VANISHED = "The value was deleted or has expired since you began your change.";
 const OUTDATED =
   "The value has changed since you read it, so your change was not made. This is the newer value: look at it, and try again if you still want to.";
 const GONE = "The value was deleted or has expired since you read it, so your change was not made.";
 const OUTLIVED = "What you had seen is deleted, but a newer value was written meanwhile, and has stayed.";
 
-// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
-export function KeyValue(props: KeyValueProps): VNode {
-  const { settings, stored, failure, nowMs, onChanged } = props;
-  const [mode, setMode] = useState<"shown" | "edited" | "deleted">("shown");
+function useChange(props: KeyValueProps, onEnd: () => void) {
+  const { stored, onChanged } = props;
+  const [begun, setBegun] = useState<Begun | undefined>(undefined);
   const [isBusy, setBusy] = useState(false);
-  const [error, setError] = useState<Error | undefined>(undefined);
+  const [outcome, setOutcome] = useState<Outcome | Error | undefined>(undefined);
   const [timesOutdated, setTimesOutdated] = useState(0);
-  const [isOutlived, setOutlived] = useState(false);
+
+  // Only a refusal makes the user look at the newer value, so only then does the first one that is shown become the base.
+  const wasRefused = useRef(false);
+  useLayoutEffect(() => {
+    if (!wasRefused.current || begun === undefined) return;
+    if (stored.context === begun.base.context && isSameValue(stored, begun.base)) return;
+    wasRefused.current = false;
+    if (!hasGone(begun.base, stored)) setBegun({ ...begun, base: stored });
+  }, [stored, timesOutdated]);
+
+  const begin = (kind: Begun["kind"] | undefined) => {
+    setBegun(kind && { kind, base: stored });
+    setOutcome(undefined);
+    setTimesOutdated(0);
+    wasRefused.current = false;
+  };
+  const end = () => {
+    begin(undefined);
+    onEnd();
+  };
+  const make = async (change: ValueChange, intent: Intent = "change") => {
+    const base = begun === undefined || intent === "create" ? stored : begun.base;
+    setBusy(true);
+    const result = await makeChange({ ...props, stored: base }, change, intent).catch((thrown: Error) => thrown);
+    setBusy(false);
+    if (result === "done" || result === "outlived") end();
+    setOutcome(result);
+    if (result instanceof Error) return;
+    wasRefused.current = result === "outdated";
+    if (result === "outdated") setTimesOutdated(timesOutdated + 1);
+    onChanged(result);
+  };
+  return { begun, isBusy, outcome, timesOutdated, begin, end, make };
+}
+
+export function KeyValue(props: KeyValueProps): VNode {
+  const { stored, failure, nowMs } = props;
   const body = useRef<HTMLElement>(null);
   // The focus is in the editor when that goes. The keyboard then goes on from here, and not from the top of the page.
-  const show = () => {
-    setMode("shown");
-    setError(undefined);
-    setTimesOutdated(0);
-    body.current?.focus({ preventScroll: true });
-  };
+  const change = useChange(props, () => body.current?.focus({ preventScroll: true }));
+  const { begun, isBusy, outcome, timesOutdated, begin, make } = change;
   const { contents } = stored;
   const [first] = contents;
-  const type = settings.cells ?? settings.type;
-  const example = OPERATIONS[type];
-  const change = async (wanted: ValueChange) => {
-    setBusy(true);
-    const outcome = await makeChange(props, wanted).catch((thrown: Error) => thrown);
-    setBusy(false);
-    setOutlived(outcome === "outlived");
-    if (outcome instanceof Error) return setError(outcome);
-    setError(undefined);
-    if (outcome === "outdated") setTimesOutdated(timesOutdated + 1);
-    else show();
-    onChanged(outcome);
-  };
-  // A value that would have expired must not become one that stays, and one that stays must not get the bucket's ttl.
-  const lasting = first !== undefined && settings.ttlMs !== undefined ? "none" : undefined;
-  const put = ({ contentType, value, expiresAt }: ValueResponse, isForced = false) => {
-    const ttl = expiresAt ? `${Math.max(1, Math.round(Date.parse(expiresAt) - nowMs))}ms` : lasting;
-    return change({ fields: { contentType, value, ttl }, isForced });
-  };
+  const draft = draftOf(props);
   const mayForce = timesOutdated >= OUTDATED_MAX;
-  const remove = (isForced: boolean) => () => change({ fields: { delete: true }, isForced });
+
   const button = (words: string, onClick: () => unknown, style?: string) =>
     html`<button type="button" class=${style} disabled=${isBusy} onClick=${onClick}>${words}</button>`;
-  const text = first === undefined ? "" : editable(first);
-  const canEdit = example !== undefined || (["register", "siblings"].includes(type) && text !== undefined);
-  const editWords = example !== undefined ? "Change" : contents.length === 1 ? "Edit" : "Write a value";
-  const cancel = button("Cancel", show);
+  const cancel = button("Cancel", change.end);
+  const editWords = draft?.contentType === undefined ? "Change" : contents.length === 1 ? "Edit" : "Write a value";
   const actions = {
-    shown: [canEdit && button(editWords, () => setMode("edited")), first && button("Delete", () => setMode("deleted"))],
-    deleted: [
-      first && button("Yes, delete it", remove(false), "main"),
-      first && mayForce && button("Delete whatever is there", remove(true)),
+    none: [draft && button(editWords, () => begin("edit")), first && button("Delete", () => begin("delete"))],
+    delete: [
+      first && button("Yes, delete it", () => make({ kind: "delete" }), "main"),
+      first && mayForce && button("Delete whatever is there", () => make({ kind: "delete" }, "force")),
       cancel,
     ],
-    edited: undefined,
-  }[mode];
-  const save = (edited: string, contentType: string, isForced: boolean) =>
-    example === undefined
-      ? put({ contentType, value: base64Of(edited), expiresAt: lastExpiry(contents) }, isForced)
-      : change({ fields: {}, operation: edited, isForced });
-  const contentType = example === undefined ? (first?.contentType ?? "application/json") : undefined;
-  const expiryOf = (expiresAt: string) => `expires in ${duration((Date.parse(expiresAt) - nowMs) / 1000)}`;
-  const branch = (content: ValueResponse) => [
-    html`<div class="sibling">
-      ${h(Value, { content, form: "full" })}
-      ${content.written && writtenLines(content.written, contents, nowMs)}
-      ${content.expiresAt && html`<p class="quiet small">${expiryOf(content.expiresAt)}</p>`}
-    </div>`,
-    button("Keep this one", () => put(content)),
+    edit: undefined,
+  }[begun?.kind ?? ("none" as const)];
+
+  const branch = (sibling: ValueResponse) => [
+    siblingOf(sibling, contents, nowMs),
+    button("Keep this one", () => make({ kind: "keep", sibling })),
   ];
-  const expiry = first?.expiresAt && `, ${expiryOf(first.expiresAt)}`;
-  const isUnsure = error instanceof Refusal && error.mayHaveApplied;
-  const failed = isUnsure
-    ? "The change may have been made, so read again before you repeat it"
-    : "The change has failed";
-  const note = contents.length === 1 && first && `${first.contentType}, ${sizeOf(first)}${expiry ?? ""}`;
-  const values = html`${timesOutdated > 0 && html`<p class="wrong" role="alert" key=${timesOutdated}>${first === undefined ? GONE : OUTDATED}</p>`}
-      ${isOutlived && first && html`<p class="wrong" role="alert">${OUTLIVED}</p>`}
+  const warning = warningOf(stored, begun, outcome);
+  const values = html`${warning && html`<p class="wrong" role="alert" key=${timesOutdated}>${warning}</p>`}
       ${contents.length > 1 && h(Fork, {}, contents.map(branch))}
       ${contents.length === 1 && first && h(Value, { content: first, form: "full" })}
-      ${first === undefined && mode === "shown" && html`<p class="quiet">Nothing is stored here.</p>`}`;
+      ${first === undefined && begun === undefined && html`<p class="quiet">Nothing is stored here.</p>`}`;
+  const editor =
+    begun?.kind === "edit" &&
+    h(Editor, {
+      draft: draft ?? { text: "", contentType: undefined },
+      expiry: expirySentence(props),
+      isBusy,
+      isGone: hasGone(begun.base, stored),
+      mayForce,
+      cancel,
+      onSave: make,
+    });
+  const title = contents.length > 1 ? "Siblings" : "Value";
   return h(
     Section,
-    failure ? { title: "Value" } : { title: contents.length > 1 ? "Siblings" : "Value", note, actions },
+    failure ? { title: "Value" } : { title, note: noteOf(stored, nowMs), actions },
     html`<div class="stack" ref=${body} tabindex="-1">
       ${failure ? h(Failure, { what: "The read has failed", error: failure }) : values}
-      ${mode === "edited" && h(Editor, { text: example ?? text ?? "", contentType, isBusy, mayForce, cancel, onSave: save })}
-      ${error && h(Failure, { what: failed, error })}
+      ${editor}
+      ${outcome instanceof Error && failureOf(outcome)}
     </div>`,
   );
+}
+
+function warningOf(stored: Stored, begun: Begun | undefined, outcome: Outcome | Error | undefined): string | undefined {
+  const hasValue = stored.contents.length > 0;
+  if (outcome === "outdated") return hasValue ? OUTDATED : GONE;
+  if (outcome === "outlived") return hasValue ? OUTLIVED : undefined;
+  if (begun === undefined || isSameValue(begun.base, stored)) return undefined;
+  return hasValue ? CHANGED : VANISHED;
+}
+
+function failureOf(error: Error): VNode {
+  const isUnsure = error instanceof Refusal && error.mayHaveApplied;
+  const what = isUnsure ? "The change may have been made, so read again before you repeat it" : "The change has failed";
+  return h(Failure, { what, error });
+}
+
+function noteOf({ contents: [first, second] }: Stored, nowMs: number): ComponentChildren {
+  if (first === undefined || second !== undefined) return undefined;
+  return [`${first.contentType}, ${sizeOf(first)}`, first.expiresAt && [", ", expiryWords(first.expiresAt, nowMs)]];
+}
+
+/** Says what a save does to the expiry. */
+function expirySentence({ settings: { ttlMs }, stored: { contents } }: Shown): ComponentChildren {
+  if (contents.length === 0) {
+    const lasts =
+      ttlMs === undefined ? "never expires" : `expires after ${inDays(durationText(ttlMs))}, the bucket's ttl`;
+    return `There is no value, so this creates a new key, which ${lasts}.`;
+  }
+  const expiresAt = lastExpiry(contents);
+  return expiresAt === undefined
+    ? "The key stays permanent."
+    : html`The key keeps its expiry, ${exactTime(expiresAt)}.`;
+}
+
+function siblingOf(content: ValueResponse, siblings: readonly ValueResponse[], nowMs: number): VNode {
+  return html`<div class="sibling">
+    ${h(Value, { content, form: "full" })}
+    ${content.written && writtenLines(content.written, siblings, nowMs)}
+    ${content.expiresAt && html`<p class="quiet small">${expiryWords(content.expiresAt, nowMs)}</p>`}
+  </div>`;
 }
 
 /** The stamp of a sibling's write is its dot. It also tells siblings apart that were written within the same second. */
@@ -137,64 +206,13 @@ function writtenLines(dot: StampReport, siblings: readonly ValueResponse[], nowM
   </p>`;
 }
 
-/** A value that joins siblings lasts as long as the one that would have lasted longest. */
-function lastExpiry(contents: readonly ValueResponse[]): string | undefined {
-  // Sorting puts undefined last.
-  return contents
-    .map(({ expiresAt }) => expiresAt)
-    .sort()
-    .at(-1);
-}
-
-/** The text to edit; undefined if a text field would not give it back as it is. A field changes line ends, for one. */
-function editable({ value }: ValueResponse): string | undefined {
+/** What an edit begins with; undefined if the key cannot be edited. */
+function draftOf({ settings: { type, cells = type }, stored: { contents } }: Shown): Draft | undefined {
+  const example = OPERATIONS[cells];
+  if (example !== undefined) return { text: example, contentType: undefined };
+  if (cells !== "register" && cells !== "siblings") return undefined;
+  const { value = "", contentType = "application/json" } = contents[0] ?? {};
   const text = value.length > EDITED_MAX ? undefined : textOf(value);
-  return text?.includes("\r") ? undefined : text;
-}
-
-interface EditorProps {
-  readonly text: string;
-  /** The content type of the value; undefined if the text is an operation. */
-  readonly contentType: string | undefined;
-  readonly isBusy: boolean;
-  /** Offers to overwrite whatever the key holds by now. */
-  readonly mayForce: boolean;
-  readonly cancel: VNode;
-  onSave(text: string, contentType: string, isForced: boolean): void;
-}
-
-function Editor({ text: first, contentType: firstType, isBusy, mayForce, cancel, onSave }: EditorProps): VNode {
-  const [text, setText] = useState(first);
-  const [contentType, setContentType] = useState(firstType ?? "application/json");
-  const field = useRef<HTMLTextAreaElement>(null);
-  useEffect(() => field.current?.focus(), []);
-  useUnsavedText(text !== first);
-  const mistake = /[/+]json\b/.test(contentType) ? jsonMistake(text) : undefined;
-  const advice = firstType === undefined ? "" : " For plain text, change the content type to text/plain.";
-  const submit = (event: SubmitEvent) => {
-    event.preventDefault();
-    onSave(text, contentType, event.submitter?.getAttribute("name") === "force");
-  };
-  const typed = (set: (text: string) => void) => (event: InputEvent) => set((event.target as HTMLInputElement).value);
-  return html`<form class="stack editor" onSubmit=${submit}>
-    <label>${firstType === undefined ? "Operation" : "New value"}
-      <textarea ref=${field} rows="5" spellcheck=${false} value=${text} onInput=${typed(setText)} />
-    </label>
-    ${firstType !== undefined && html`<label>Content type<input required value=${contentType} onInput=${typed(setContentType)} /></label>`}
-    <div class="actions">
-      <button type="submit" class="main" disabled=${isBusy || mistake !== undefined}>Save</button>
-      ${mayForce && html`<button type="submit" name="force" disabled=${isBusy || mistake !== undefined}>Save over whatever is there</button>`}
-      ${cancel}
-      <span class="quiet small" role="status">${mistake && `This is no JSON: ${mistake}.${advice}`}</span>
-    </div>
-  </form>`;
-}
-
-function jsonMistake(text: string): string | undefined {
-  try {
-    JSON.parse(text);
-    return undefined;
-  } catch (error) {
-    return (error as Error).message;
-  }
+  // A text field would not give other line ends back as they are.
+  return text === undefined || text.includes("\r") ? undefined : { text, contentType };
 }

@@ -1,6 +1,9 @@
 /**
  * One key: its value, what each owner holds, and the trace of the read. Looking at it repairs nothing, so that a
  * difference between the owners stays to be seen.
+ *
+ * An open screen keeps asking what the owners hold. It reads the key again only when that has changed, so that the trace
+ * stays still, and the writers of an agreed key are left alone.
  */
 import type { ReplicasReport } from "#built/api/reports/reports.js";
 import type { Overview } from "#built/api/reports/survey-reports.js";
@@ -11,10 +14,11 @@ import { type ComponentChildren, h, html, useRef, useState, type VNode } from ".
 import { Choice, Command } from "../parts/controls.js";
 import { linkTo, Section } from "../parts/shell.js";
 import { TraceTimeline } from "../parts/way.js";
-import { ask, type Loaded, queryOf, Refusal, refusalInResponse, send, useLoaded } from "./api.js";
+import { ask, type Loaded, queryOf, Refusal, refusalInResponse, send } from "./api.js";
 import { settingsOf } from "./buckets.js";
 import { type Outcome, readStored, type Stored } from "./key-change.js";
 import { KeyValue } from "./key-value.js";
+import { readTime, useReading } from "./reading.js";
 import { ago, Failure, type KeyName, whenLoaded } from "./texts.js";
 import { key64Of, Value } from "./values.js";
 import { VectorClock } from "./vector-clock.js";
@@ -31,6 +35,7 @@ interface Inspection {
   readonly takenMs: number;
 }
 
+const EVERY_MS = 3000;
 const ENVELOPE = "application/vnd.murmur+json";
 const HOLDS: Readonly<Record<Replica["state"], string>> = {
   same: "has the newest",
@@ -44,34 +49,42 @@ const HOLDS: Readonly<Record<Replica["state"], string>> = {
 interface KeyProps {
   readonly overview: Overview;
   readonly name: KeyName;
-  /** How often the user has looked the key up again. */
-  readonly looks: number;
+  /** A number that rises when the user looks the key up again, or the feed reports a change. */
+  readonly round: number;
 }
 
 /** Reads the key. Once it has been read, a failed read leaves `lastStored`, on which an open edit is based. */
-function useInspection(name: KeyName, level: string, keepsSiblings: boolean, round: string) {
-  const loaded = useLoaded("", () => inspect(name, level, keepsSiblings), { round: `${level} ${round}` });
+function useInspection({ overview, name, round }: KeyProps, level: string, keepsSiblings: boolean) {
+  const reading = useReading<Inspection>("", (last) => inspect(name, level, keepsSiblings, last), {
+    overview,
+    round: `${level} ${round}`,
+    everyMs: EVERY_MS,
+    valuesOf: ({ stored }) => stored?.contents ?? [],
+  });
   const last = useRef<Stored | undefined>(undefined);
-  last.current = loaded.value?.stored ?? last.current;
-  const { error } = loaded;
-  const failed = { level, replicas: loaded as Loaded<never>, stored: undefined, failure: error, calls: [], takenMs: 0 };
-  const inspection: Loaded<Inspection> = error !== undefined && last.current !== undefined ? { value: failed } : loaded;
-  return { inspection, lastStored: last.current };
+  last.current = reading.value?.stored ?? last.current;
+  const { error } = reading;
+  const hasFailed = error !== undefined && last.current !== undefined;
+  const inspection: Inspection | undefined = hasFailed
+    ? { level, replicas: { error }, stored: undefined, failure: error, calls: [], takenMs: 0 }
+    : reading.value;
+  return { reading, inspection, lastStored: last.current };
 }
 
-export function Key({ overview, name, looks }: KeyProps): VNode {
+export function Key(props: KeyProps): VNode {
+  const { overview, name } = props;
   const { cluster, at } = overview;
   const [level, setLevel] = useState("QUORUM");
-  const [round, setRound] = useState(0);
   const [repairFailure, setRepairFailure] = useState<Error | undefined>(undefined);
-  const again = () => setRound((last) => last + 1);
   const settings = settingsOf(cluster, name.bucket);
   const keepsSiblings = (settings.cells ?? settings.type) === "siblings";
-  const { inspection, lastStored } = useInspection(name, level, keepsSiblings, `${round} ${looks}`);
-  if (inspection.value === undefined) return html`${whenLoaded(inspection, () => null)}`;
-  const { replicas, stored, failure, calls, takenMs } = inspection.value;
-  const owners = replicas.value ?? [];
-  const reached = owners.filter(({ state }) => state === "same" || state === "behind");
+  const { reading, inspection, lastStored } = useInspection(props, level, keepsSiblings);
+  if (inspection === undefined) return html`${whenLoaded(reading, () => null)}`;
+  const { again, atMs } = reading;
+  const { replicas, stored, failure, calls, takenMs } = inspection;
+  const down = cluster.nodes.flatMap(({ node, state }) => (state === "down" ? node : []));
+  const owners = (replicas.value ?? []).map((replica) => (down.includes(replica.node) ? asDown(replica) : replica));
+  const reached = owners.filter(isKnown);
   const repair = async () => {
     const response = await read(name, String(reached.length)).catch((error: Error) => error);
     setRepairFailure(
@@ -86,24 +99,26 @@ export function Key({ overview, name, looks }: KeyProps): VNode {
   };
   const isBehind = owners.some(({ state }) => state === "behind");
   const copies = owners.length || copiesOf(settings.replication);
-  const down = cluster.nodes.flatMap(({ node, state }) => (state === "down" ? node : []));
   const trace = {
     asked: cluster.self,
     verb: "read",
-    need: needOf(inspection.value.level, copies),
+    need: needOf(inspection.level, copies),
     copies,
     calls,
     down,
   } as const;
   return html`
-    <p class="lead" role="status">${sentenceOf(inspection.value)}</p>
+    <div>
+      <p class="lead" role="status">${sentenceOf(inspection, owners)}</p>
+      ${atMs && html`<p class="quiet small">${readTime(atMs, at)} It is read again whenever a replica changes.</p>`}
+    </div>
     <div class="key-parts">
       <div class="two">
         ${
           lastStored === undefined
             ? h(Section, { title: "Value" }, h(Failure, { what: "The read has failed", error: failure as Error }))
             : html`<div class="stack">
-                ${h(KeyValue, { name, settings, stored: lastStored, failure, level: inspection.value.level, nowMs: at, onChanged })}
+                ${h(KeyValue, { name, settings, stored: lastStored, failure, level: inspection.level, nowMs: at, onChanged })}
                 ${keepsSiblings && stored && h(VectorClock, { replicas: owners, siblings: stored.contents })}
               </div>`
         }
@@ -116,10 +131,9 @@ export function Key({ overview, name, looks }: KeyProps): VNode {
           },
           whenLoaded(
             replicas,
-            (all) =>
-              html`<ul class="holders">${all.map((replica) => holderOf(replica, at, reached.length === all.length))}</ul>`,
+            () => html`<ul class="holders">${owners.map((each) => holderOf(each, at, owners.every(isKnown)))}</ul>`,
           ),
-          repairFailure && h(Failure, { what: "The repair has failed", error: repairFailure }),
+          isBehind && repairFailure && h(Failure, { what: "The repair has failed", error: repairFailure }),
         )}
       </div>
       ${h(
@@ -139,6 +153,13 @@ export function Key({ overview, name, looks }: KeyProps): VNode {
   `;
 }
 
+const isKnown = ({ state }: Replica): boolean => state === "same" || state === "behind";
+
+/** The bar names a node that is down before the next read has ended, and the screen must not contradict it. */
+function asDown({ node }: Replica): Replica {
+  return { node, state: "down", rebuilding: false, values: [] };
+}
+
 /** A replication is a number, or one for each datacenter. */
 function copiesOf(replication: unknown): number {
   return typeof replication === "number"
@@ -154,10 +175,10 @@ function commandOf({ bucket, key, sort }: KeyName): string {
   return `murmur get ${hasDash ? `${options} -- ${names}` : `${names} ${options}`}`;
 }
 
-function sentenceOf({ replicas: { value: owners = [] }, stored, failure }: Inspection): ComponentChildren {
+function sentenceOf({ stored, failure }: Inspection, owners: readonly Replica[]): ComponentChildren {
   const idsOf = (fits: (replica: Replica) => boolean) => owners.filter(fits).map(({ node }) => node);
   const behind = idsOf(({ state }) => state === "behind");
-  const unknown = idsOf(({ state }) => state !== "behind" && state !== "same");
+  const unknown = idsOf((replica) => !isKnown(replica));
   const rest = unknown.length > 0 ? `Nothing is known of ${list(unknown)}.` : "";
   const say = (title: string, text: string) => html`<b>${title}</b> ${text} ${rest}`;
   const values = stored?.contents.length;
@@ -187,8 +208,8 @@ function sentenceOf({ replicas: { value: owners = [] }, stored, failure }: Inspe
   return say("The replicas are in sync.", `${counted(owners.length, "node stores", "nodes store")} this key.`);
 }
 
-function holderOf({ node, state, values, written, rebuilding }: Replica, nowMs: number, areAllKnown: boolean): VNode {
-  const isKnown = state === "same" || state === "behind";
+function holderOf(replica: Replica, nowMs: number, areAllKnown: boolean): VNode {
+  const { node, state, values, written, rebuilding } = replica;
   // A replica that has not responded may have a newer value.
   const ofValue = state === "same" && !areAllKnown ? "has this value" : HOLDS[state];
   const holds = state === "same" && values.length === 0 ? "has no value" : ofValue;
@@ -204,7 +225,7 @@ function holderOf({ node, state, values, written, rebuilding }: Replica, nowMs: 
         h(Value, { content, form: "short" }),
         content.dot && html`<p class="quiet small held-dot">dot <code>${dotText(content.dot)}</code></p>`,
       ])}
-      ${isKnown && values.length === 0 && nothing && html`<p class="quiet small">${nothing}</p>`}
+      ${isKnown(replica) && values.length === 0 && nothing && html`<p class="quiet small">${nothing}</p>`}
     </div>
   </li>`;
 }
@@ -223,12 +244,24 @@ function read(
 /** A key without a value, or with several, has an envelope too. */
 const hasEnvelope = (response: Response) => response.headers.get("content-type")?.startsWith(ENVELOPE) === true;
 
-async function inspect(name: KeyName, level: string, keepsSiblings: boolean): Promise<Inspection> {
+/** Whether another read would find the same. One that has failed although all replicas respond may well succeed. */
+function isCurrent(last: Inspection, { value: replicas }: Inspection["replicas"]): boolean {
+  if (replicas === undefined || JSON.stringify(replicas) !== JSON.stringify(last.replicas.value)) return false;
+  return last.failure === undefined || !replicas.every(isKnown);
+}
+
+async function inspect(
+  name: KeyName,
+  level: string,
+  keepsSiblings: boolean,
+  last: Inspection | undefined,
+): Promise<Inspection> {
   const path = `v1/replicas64/${encodeURIComponent(name.bucket)}/${key64Of(name.key)}${queryOf({ sort: name.sort })}`;
   const replicas: Inspection["replicas"] = await ask<ReplicasReport>(path).then(
     (report) => ({ value: report.replicas }),
     (error: Error) => ({ error }),
   );
+  if (last !== undefined && isCurrent(last, replicas)) return last;
   const response = await read(name, level, { readRepair: "never", ...(keepsSiblings && { written: "true" }) });
   const about = { level, replicas, calls: callsOf(response.headers.get("server-timing")), takenMs: performance.now() };
   if (!hasEnvelope(response)) {
@@ -246,7 +279,7 @@ async function inspect(name: KeyName, level: string, keepsSiblings: boolean): Pr
   return readStored(name, level).then(
     (stored) => ({ ...about, stored, failure: undefined }),
     (failure: Error) => {
-      // Only a thrown error makes the screen ask a silent node again.
+      // The silence of the asked node is no state of the key.
       if (failure instanceof Refusal && failure.status === 0) throw failure;
       return { ...about, stored: undefined, failure };
     },

@@ -7,14 +7,16 @@ import type { CellPageResponse, CellResponse } from "#built/api/responses.js";
 import { type ComponentChildren, h, html, useEffect, useState, type VNode } from "../lib/preact.js";
 import { useHistoryState } from "../parts/hooks.js";
 import { linkTo, Section } from "../parts/shell.js";
-import { ask, filledPage, listKeys, queryOf, useLoaded } from "./api.js";
+import { ask, filledPage, listKeys, queryOf } from "./api.js";
 import { BucketLinks, bucketNames, settingsOf } from "./buckets.js";
 import { CellChoice, type CellQuery } from "./cell-choice.js";
 import { OpenCell, rowOrCellOf, rowPath } from "./cell-names.js";
 import { Changes, useChanges } from "./changes.js";
+import type { Expiring } from "./expiry.js";
 import { Key } from "./key.js";
-import { previewTable, readPreviews, shortValues } from "./key-previews.js";
+import { previewTable, readPreviews, shortValues, valuesIn } from "./key-previews.js";
 import { Lookup } from "./lookup.js";
+import { readTime, useReading } from "./reading.js";
 import { type Column, table } from "./table.js";
 import { keyText, whenLoaded } from "./texts.js";
 
@@ -36,7 +38,7 @@ export function Keys({
   const only = key === "" ? undefined : key;
   const followed = useChanges(bucket, only, hasFeed);
   const [looks, setLooks] = useState(0);
-  const round = followed.round + looks;
+  const round = useSlowly(followed.round) + looks;
   const resolve = async (inBucket: string, name: string) =>
     settingsOf(cluster, inBucket).type === "row" ? rowOrCellOf(inBucket, name) : [name];
   const lookup = h(Lookup, { screen: "keys", address, resolve, onAgain: () => setLooks(looks + 1) });
@@ -51,20 +53,20 @@ export function Keys({
       const { indexes = [], type } = settingsOf(cluster, bucket);
       const links = indexes.map(({ name }) => html`<a href=${linkTo("buckets", bucket, name)}>find ${name}</a>`);
       const nav = links.length > 0 && html`<nav class="chips" aria-label="Indexes">${links}</nav>`;
-      return [nav, h(KeyList, { key: place, bucket, hasCells: type === "row", round })];
+      return [nav, h(KeyList, { key: place, overview, bucket, hasCells: type === "row", round })];
     }
     if (settingsOf(cluster, bucket).type === "row" && sort === undefined)
-      return h(Cells, { key: place, bucket, row: key, round });
+      return h(Cells, { key: place, overview, bucket, row: key, round });
     const cell = html`<p class="quiet key">
       The cell <span class="mono">${keyText(sort ?? "")}</span> of <a href=${linkTo("keys", bucket, key)}>this row</a>
     </p>`;
-    return [sort !== undefined && cell, h(Key, { key: place, overview, name: { bucket, key, sort }, looks })];
+    return [sort !== undefined && cell, h(Key, { key: place, overview, name: { bucket, key, sort }, round })];
   };
   const unknown =
     bucket !== "" &&
     !bucketNames(cluster).includes(bucket) &&
     html`<p class="quiet key">No bucket <bdi class="mono">${bucket}</bdi> is known here. Check its spelling: a write would begin it, with the default settings.</p>`;
-  const changes = hasFeed && h(Changes, { bucket, only, followed });
+  const changes = hasFeed && h(Changes, { bucket, only, followed, nowMs: overview.at });
   return html`<div class="stack"><h1 class="hidden">Keys</h1>${lookup}${unknown}${content()}${changes}</div>`;
 }
 
@@ -77,24 +79,36 @@ interface Pages {
   goTo(start: string): void;
 }
 
-/** Pages through a listing. `load` gets the `next` of the page before. A new `round` loads the present page again. */
-export function usePages<Page extends { readonly next: string | null }>(
-  load: (start: string | undefined) => Promise<Page>,
-  draw: (page: Page) => ComponentChildren,
-  round: number,
-): Pages {
+interface Listing<Page> {
+  readonly overview: Overview;
+  /** A new round loads the present page again. */
+  readonly round: number;
+  /** `start` is the `next` of the page before. */
+  load(start: string | undefined): Promise<Page>;
+  valuesOf(page: Page): readonly Expiring[];
+  draw(page: Page): ComponentChildren;
+}
+
+/** Pages through a listing. */
+export function usePages<Page extends { readonly next: string | null }>(listing: Listing<Page>): Pages {
+  const { overview, load, draw } = listing;
   const [starts, setStarts] = useHistoryState<readonly string[]>("pages", []);
-  const page = useLoaded(String(starts.length), () => load(starts.at(-1)), { round: useSlowly(round) });
+  const page = useReading<Page>(String(starts.length), () => load(starts.at(-1)), listing);
   const next = page.value?.next ?? null;
   const actions =
     (starts.length > 0 || next !== null) &&
     html`<button type="button" disabled=${starts.length === 0} onClick=${() => setStarts(starts.slice(0, -1))}>Back</button>
       <button type="button" disabled=${next === null} onClick=${() => setStarts([...starts, next as string])}>Next</button>`;
   const goTo = (start: string) => setStarts([...starts, start]);
-  return { actions, content: whenLoaded(page, draw), start: starts.at(-1), goTo };
+  const content = html`${whenLoaded(page, draw)}
+    <p class="actions quiet small lacking">
+      ${page.atMs && html`<span>${readTime(page.atMs, overview.at)}</span>`}
+      <button type="button" onClick=${page.again}>Read again</button>
+    </p>`;
+  return { actions, content, start: starts.at(-1), goTo };
 }
 
-/** A listing may take longer than the time between two changes, and only its last request is shown. */
+/** A read may take longer than the time between two changes, and only its last request is shown. */
 const RELOAD_MS = 1500;
 
 /** Follows a number, but changes at most once in `RELOAD_MS`. */
@@ -118,35 +132,37 @@ const notShown = (keys: number) =>
   html`<p class="quiet">Not shown: ${keys} more of Redis' databases 1 to 15, or with names that are not text.</p>`;
 
 interface KeyListProps {
+  readonly overview: Overview;
   readonly bucket: string;
   readonly hasCells: boolean;
   readonly round: number;
 }
 
-function KeyList({ bucket, hasCells, round }: KeyListProps): VNode {
-  const { actions, content } = usePages(
-    async (after) => {
+function KeyList({ overview, bucket, hasCells, round }: KeyListProps): VNode {
+  const { actions, content } = usePages({
+    overview,
+    round,
+    load: async (after: string | undefined) => {
       const page = await listKeys(bucket, after, PAGE_KEYS);
       return { ...page, previews: await readPreviews(bucket, page.keys, hasCells) };
     },
-    ({ previews, keys64 = [], next }) =>
+    valuesOf: ({ previews }) => previews.flatMap(({ values }) => values),
+    draw: ({ previews, keys64 = [], next }) =>
       previews.length + keys64.length === 0
         ? emptyPage(next, "No keys here. To write one, look it up.")
         : [previewTable(bucket, previews, hasCells), keys64.length > 0 && notShown(keys64.length)],
-    round,
-  );
+  });
   return h(Section, { title: "Keys", note: "in the order of their hashes", actions }, content);
 }
 
-function Cells({
-  bucket,
-  row: key,
-  round,
-}: {
+interface CellsProps {
+  readonly overview: Overview;
   readonly bucket: string;
   readonly row: string;
   readonly round: number;
-}): VNode {
+}
+
+function Cells({ overview, bucket, row: key, round }: CellsProps): VNode {
   const path = rowPath(bucket, key);
   const columns: Column<CellResponse>[] = [
     {
@@ -155,14 +171,16 @@ function Cells({
     },
     { title: "Value", cell: shortValues },
   ];
-  const { actions, content, start, goTo } = usePages(
-    (pageStart) => cellsAt(path, cellQueryOf(pageStart)),
-    ({ cells, next }) =>
+  const { actions, content, start, goTo } = usePages<CellPageResponse>({
+    overview,
+    round,
+    load: (pageStart) => cellsAt(path, cellQueryOf(pageStart)),
+    valuesOf: ({ cells }) => cells.flatMap(valuesIn),
+    draw: ({ cells, next }) =>
       cells.length === 0
         ? emptyPage(next, "No cells here. To write one, open it by its sort key.")
         : table("Cells", cells, columns),
-    round,
-  );
+  });
   const query = cellQueryOf(start);
   const choice = h(CellChoice, { path, query, onChoice: (chosen: CellQuery) => goTo(JSON.stringify(chosen)) });
   const note = `in the ${query.reverse === undefined ? "" : "reverse "}order of their sort keys`;

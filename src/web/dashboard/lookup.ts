@@ -3,7 +3,7 @@
  */
 import { html, useEffect, useState, type VNode } from "../lib/preact.js";
 import { linkTo } from "../parts/shell.js";
-import { keyOfWords, keyWords } from "./texts.js";
+import { keyOfWords, keyText, keyWords } from "./texts.js";
 
 interface LookupProps {
   /** The screen that shows the key. */
@@ -26,7 +26,9 @@ export function Lookup({ screen, address, onAgain, resolve }: LookupProps): VNod
     if (text === given) return onAgain();
     // The name of a bucket has no slash. A key may have many.
     const [first = "", ...rest] = text.split("/");
-    const name = keyOfWords(rest.join("/"));
+    const words = rest.join("/");
+    // No key is empty, so two quotes are a key themselves.
+    const name = keyOfWords(words) || words;
     const parts = name === "" ? [] : ((await resolve?.(first.trim(), name)) ?? [name]);
     const link = linkTo(screen, first.trim(), ...parts);
     if (link === linkTo(screen, bucket, ...names)) onAgain();
@@ -37,5 +39,12 @@ export function Lookup({ screen, address, onAgain, resolve }: LookupProps): VNod
     <input aria-label="Bucket and key" placeholder="bucket/key" value=${text} onInput=${type} spellcheck=${false}
       autocomplete="off" autocapitalize="off" />
     <button type="submit" class="main">Look up</button>
-  </form>`;
+  </form>
+  ${names.filter((name) => keyWords(name) !== name).map(quotesNote)}`;
+}
+
+function quotesNote(name: string): VNode {
+  return html`<p class="quiet small key">
+    The name <span class="mono">${keyText(name)}</span> is shown as a JSON string. Its outer quotes are not a part of it.
+  </p>`;
 }

@@ -1,7 +1,7 @@
 /**
  * The dashboard, which every node serves at `/`.
  */
-import type { ClusterStatus } from "#built/api/reports/reports.js";
+import type { Overview } from "#built/api/reports/survey-reports.js";
 import { h, html, render, useMemo, useState, type VNode } from "../lib/preact.js";
 import { Head, remembered, type Screen, Shell } from "../parts/shell.js";
 import { hasToken, setToken } from "./api.js";
@@ -74,7 +74,7 @@ function screensOf(live: Live, nodes: readonly NodeView[], headline: Headline, i
     { path: "", name: "Now", draw: () => h(Now, { live, nodes, headline, isStale }) },
     { path: "nodes", name: "Nodes", draw: () => h(Nodes, { live, nodes }) },
     { path: "keys", name: "Keys", draw: (address) => h(Keys, { overview, address }) },
-    { path: "buckets", name: "Buckets", draw: (address) => bucketsScreen(overview.cluster, address) },
+    { path: "buckets", name: "Buckets", draw: (address) => bucketsScreen(overview, address) },
     { path: "slow", name: "Slow", draw: ([bucket]) => h(SlowRequests, { overview, bucket }) },
     { path: "lost", name: "Lost updates", draw: ([bucket]) => h(LostUpdates, { overview, bucket }) },
     { path: "locks", name: "Locks", draw: () => h(Locks, { overview }) },
@@ -84,8 +84,8 @@ function screensOf(live: Live, nodes: readonly NodeView[], headline: Headline, i
 }
 
 /** The buckets with their indexes, or the index that the address names. */
-function bucketsScreen(cluster: ClusterStatus, [bucket, name]: readonly string[]): VNode {
-  if (bucket !== undefined && name !== undefined) return h(IndexScreen, { cluster, bucket, name });
+function bucketsScreen(overview: Overview, [bucket, name]: readonly string[]): VNode {
+  if (bucket !== undefined && name !== undefined) return h(IndexScreen, { overview, bucket, name });
   return html`${h(Buckets, {})}${h(Indexes, {})}`;
 }
 

@@ -58,10 +58,14 @@ export function keyWords(key: string): string {
   return JSON.stringify(key).replace(UNSEEN, (each, spelling) => spelling ?? each.split("").map(unit).join(""));
 }
 
-/** The inverse of `keyWords`, so that a key can be pasted as a screen shows it. */
+/**
+ * The inverse of `keyWords`, so that a key can be pasted as a screen shows it. No screen puts quotes around a key that
+ * needs none, so those are a part of the key.
+ */
 export function keyOfWords(words: string): string {
   try {
-    return words.startsWith('"') ? JSON.parse(words) : words;
+    const key: string = words.startsWith('"') && words.endsWith('"') ? JSON.parse(words) : words;
+    return keyWords(key) !== key && !/\p{Surrogate}/u.test(key) ? key : words;
   } catch {
     return words;
   }
