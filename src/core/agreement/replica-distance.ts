@@ -19,15 +19,11 @@ export function travelMsAt(roundTripMs: number): number {
   return isSlowLink(roundTripMs) ? ATTEMPT_ROUND_TRIPS * roundTripMs : 0;
 }
 
-/**
- * The round trip of a phase that this node coordinates. It waits only for the nearest majority. But a node that is no
- * replica sends the phase to the first one.
- */
+/** The round trip of a phase that this node coordinates. It waits only for the nearest majority. */
 export function phaseRoundTripMs(deps: DistanceDeps, storageKey: Uint8Array): number {
   const { prepareSet } = acceptorsOf(deps.ring, storageKey);
   const tripsMs = livingReplicasOf(deps, storageKey).map((node) => (node === deps.self ? 0 : deps.roundTripMsTo(node)));
-  const proposerMs = prepareSet.includes(deps.self) ? 0 : (tripsMs[0] ?? 0);
-  return Math.max(proposerMs, ...tripsMs.toSorted((a, b) => a - b).slice(0, quorumOf(prepareSet.length)));
+  return Math.max(0, ...tripsMs.toSorted((a, b) => a - b).slice(0, quorumOf(prepareSet.length)));
 }
 
 /** The round trip to the farthest replica that is up. */

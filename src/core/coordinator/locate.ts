@@ -7,6 +7,7 @@ import { tokenOf } from "../../util/hash.js";
 import type { NodeId } from "../ports.js";
 import { encodeStorageKey, orderedToken, partitionIn, placementIn } from "../replica/storage-keys.js";
 import type { CoordinatorDeps } from "./deps.js";
+import { withDistances } from "./far/distances.js";
 import type { Here, ReplicaNode } from "./quorum.js";
 import type { ReadRequest } from "./requests.js";
 
@@ -60,7 +61,8 @@ export function locateRecord(deps: CoordinatorDeps, storageKey: Uint8Array, late
     placementIn(storageKey),
     partitionIn(storageKey, ring.partitions),
   );
-  return { storageKey, replicas: asked.map(replicaOf), otherLayoutReplicas: other?.map(replicaOf) };
+  const replicas = withDistances(deps, asked.map(replicaOf), lateNode);
+  return { storageKey, replicas, otherLayoutReplicas: other?.map(replicaOf) };
 }
 
 /** This node and its datacenter, for `planFor`. */

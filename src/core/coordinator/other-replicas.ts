@@ -5,6 +5,7 @@
  * has flipped. A change made from an empty state would then replace all that this replica had counted before, because
  * it has the same actor. So all other replicas that are up are asked. A write that a majority acknowledged is at one of
  * them at least, but nobody knows at which; a majority that includes the replica without the record may miss it.
+ * Other datacenters are awaited only until so many replicas have responded that they overlap every majority.
  *
  * A silent replica must not block new keys for long. After `firstUpdateReadMs` a majority, with the replica itself, is
  * enough. At levels below a majority no response is needed then: a replica that is cut off still takes writes at ONE.
@@ -29,6 +30,8 @@ interface OtherReplicasRequest {
   readonly others: readonly ReplicaNode[];
   /** How many ready replicas among them must respond. */
   readonly needed: number;
+  /** How many of them include a replica of every majority. */
+  readonly overlapping: number;
   readonly follows: WriteRequest["follows"];
 }
 
@@ -113,6 +116,9 @@ export class OtherReplicas {
 
   private get isWorthWaiting(): boolean {
     if (!this.awaitsAll) return false;
+    const { others, overlapping } = this.request;
+    const awaitsNear = others.some(({ node, distanceMs }) => distanceMs === undefined && this.awaited.has(node));
+    if (this.responded >= overlapping && !awaitsNear) return false;
     return this.awaitsLagging || [...this.awaited].some((node) => !this.deps.replicaLag.lags(node));
   }
 

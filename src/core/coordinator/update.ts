@@ -32,6 +32,7 @@ import {
   type UpdateResult,
 } from "../rpc/messages.js";
 import type { CoordinatorDeps } from "./deps.js";
+import { nearestFirst } from "./far/distances.js";
 import { hereOf } from "./locate.js";
 import { OtherReplicas } from "./other-replicas.js";
 import { levelIn, planFor, quorumOf, type ReplicaNode, ranked, readLevelBefore } from "./quorum.js";
@@ -256,7 +257,9 @@ export class UpdatePath {
     const among = this.readReplicas;
     const others = among.filter(({ node }) => node !== replica);
     const needed = this.needsMajority ? quorumOf(among.length) - (among.length - others.length) : 0;
-    const read = { lattice: deps.latticeOf(request.bucket), storageKey, others, needed, follows: request.follows };
+    const overlapping = among.length - quorumOf(among.length) + 1;
+    const { bucket, follows } = request;
+    const read = { lattice: deps.latticeOf(bucket), storageKey, others, needed, overlapping, follows };
     new OtherReplicas(deps, read, calls, {
       onRead: (known, state) => {
         if (this.followsPermanentValue(read.lattice, state)) {
@@ -421,13 +424,14 @@ function candidatesFor(deps: CoordinatorDeps, request: WriteRequest, replicas: r
 }
 
 /**
- * The connected replicas in preference order, those of this datacenter first. Redis' clients rely on results such as
- * "this member is new". These are exact as long as all coordinators ask the same replica.
+ * The connected replicas in preference order, those of this datacenter or the nearest one first. Redis' clients rely on
+ * results such as "this member is new". These are exact as long as all coordinators ask the same replica.
  */
 function replicasForRedis(deps: CoordinatorDeps, replicas: readonly ReplicaNode[]): readonly ReplicaNode[] {
   const here = hereOf(deps);
   const distance = ({ datacenter }: ReplicaNode) => (datacenter === here.datacenter ? 0 : 1);
-  return replicas.filter(({ node }) => deps.isConnected(node)).sort((a, b) => distance(a) - distance(b));
+  const connected = replicas.filter(({ node }) => deps.isConnected(node));
+  return nearestFirst(connected).toSorted((a, b) => distance(a) - distance(b));
 }
 
 /** What a read must include, because the write's session has seen it. */

@@ -3,8 +3,8 @@
  *
  * An index is not ordered by partition, so the round needs its level in every partition. Partitions with the same
  * replicas are planned together. If all have the same replicas, the round asks and hedges as a read does. Otherwise it
- * asks all replicas at once, and goes on as soon as every partition has its responses, so that a slow node delays
- * nothing.
+ * asks all replicas in the nearest datacenters that suffice, and goes on as soon as every partition has its responses, so
+ * that a slow node delays nothing. The other datacenters are asked if a replica is late or fails.
  */
 
 import { bytesToMapKey, compareBytes, equalBytes, hasBit } from "../../util/bytes.js";
@@ -121,7 +121,7 @@ export function scanIndex(
   }
   const [first] = plans as [Plan];
   const plan = plans.length === 1 ? first : planForAll(plans);
-  const share = plans.length === 1 ? 1 : first.alive / (plan.groups[0] as Group).needed;
+  const share = plans.length === 1 ? 1 : first.alive / (plan.groups[0] as Group).replicas.length;
   const hitsMax = Math.min(sought, Math.ceil(2 * sought * share) + SPARE_HITS);
   // Replicas leave out what has expired by this time.
   const nowMs = deps.entryAges.isClockOff ? 0 : Math.floor(deps.hybridClock.nowMs());
@@ -140,16 +140,21 @@ export function scanIndex(
   new IndexScan(deps, request, plan, question, done, { placement, sets, plans }).begin();
 }
 
-/** The plan that asks at once all replicas that seem alive and count in any of these plans. */
+/** The plan that has all replicas that seem alive and count in any of these plans. Only needless distance makes spares. */
 function planForAll(plans: readonly Plan[]): Plan {
   const asked = new Map<NodeId, ReplicaNode>();
+  const farther = new Map<NodeId, ReplicaNode>();
   let largest = plans[0] as Plan;
   for (const plan of plans) {
-    for (const { replicas } of plan.groups)
-      for (const replica of replicas) if (replica.alive) asked.set(replica.node, replica);
+    for (const { replicas, needed } of plan.groups) {
+      const reachMs = Math.max(...replicas.slice(0, needed).map(({ distanceMs = 0 }) => distanceMs));
+      for (const replica of replicas)
+        if (replica.alive) ((replica.distanceMs ?? 0) > reachMs ? farther : asked).set(replica.node, replica);
+    }
     if (plan.required > largest.required) largest = plan;
   }
-  return { ...largest, groups: [{ replicas: [...asked.values()], needed: asked.size }] };
+  const spares = farther.values().filter(({ node }) => !asked.has(node));
+  return { ...largest, groups: [{ replicas: [...asked.values(), ...spares], needed: asked.size }] };
 }
 
 /** What a round needs: the plan of each set of replicas. */
@@ -182,6 +187,14 @@ class IndexScan extends QuorumRequest<"find", JoinedEntries> {
 
   protected beginAgain(again: RestartOptions): void {
     scanIndex(this.deps, { ...this.request, ...again }, this.done);
+  }
+
+  /** One spare has only some of the partitions of the node that it replaces, so all spares are asked together. */
+  protected override ask(node: NodeId, role: "first" | "hedge"): void {
+    super.ask(node, role);
+    if (role === "first" || this.needs.plans.length === 1) return;
+    for (const { node: spare } of (this.plan.groups[0] as Group).replicas)
+      if (!this.calls.hasAsked(spare)) super.ask(spare, role);
   }
 
   protected onReply(node: NodeId, reply: MessageOf<"find-reply"> | Refused): void {
