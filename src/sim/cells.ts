@@ -74,3 +74,5 @@ export function rowBucketOf(key: number): string {
 export const DROP_BUCKETS = ["recreated", "emptied", "pairs"] as const;
 /** The bucket of conversion-clients.ts. */
 export const CONVERTED_BUCKET = "converted";
+/** The buckets of regional-clients.ts. */
+export const REGIONAL_BUCKETS = ["regional", "regional-agreed", "regional-siblings"] as const;

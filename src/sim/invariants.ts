@@ -11,7 +11,7 @@ import { ALL_RECORDS, bucketIn, encodeRecord, partitionIn, placementIn } from ".
 import { publicNameOf } from "../core/ring/generations.js";
 import { type Layout, replicasIn } from "../core/ring/layout.js";
 import { bytesToMapKey, equalBytes, NO_BYTES } from "../util/bytes.js";
-import { AGREED_BUCKET, CONVERTED_BUCKET, DROP_BUCKETS } from "./cells.js";
+import { AGREED_BUCKET, CONVERTED_BUCKET, DROP_BUCKETS, REGIONAL_BUCKETS } from "./cells.js";
 import type { Shape } from "./script/script.js";
 import { deadRecord } from "./script/short-limits.js";
 import type { SimCluster } from "./sim-cluster.js";
@@ -171,8 +171,8 @@ function isFalseLoss(cluster: SimCluster, node: NodeId, damaged: readonly NodeId
 export function deadRecordOf(cluster: SimCluster): string | undefined {
   const wallMs = cluster.clock.wallMs();
   const latticeOf = latticesOf(cluster.config);
-  // The clients of dropped buckets delete nothing, and their types are not those of the file.
-  const skipped: readonly string[] = [AGREED_BUCKET, CONVERTED_BUCKET, ...DROP_BUCKETS];
+  // The clients of dropped and regional buckets delete nothing, and their types are not those of the file.
+  const skipped: readonly string[] = [AGREED_BUCKET, CONVERTED_BUCKET, ...DROP_BUCKETS, ...REGIONAL_BUCKETS];
   for (const node of cluster.ids) {
     const records = storedAt(cluster, node)?.filter(({ key }) => !skipped.includes(publicNameOf(bucketIn(key))));
     const dead = deadRecord(node, records ?? [], latticeOf, wallMs);

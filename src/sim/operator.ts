@@ -6,6 +6,8 @@ import { nodesOf } from "../core/cluster-log/next-command.js";
 import type { ClusterState, Command } from "../core/cluster-log/state.js";
 import type { NodeId } from "../core/ports.js";
 import type { Layout } from "../core/ring/layout.js";
+import { refusalOfReplication } from "../core/ring/placement.js";
+import { layoutSpecOf } from "../core/ring/ring.js";
 import { pick, type Random } from "../util/seeded-random.js";
 import type { Faults } from "./faults.js";
 import { whyNoLeader } from "./invariants.js";
@@ -79,6 +81,7 @@ export class Operator {
     const { old, phase, leaving } = state.topology;
     if (order.kind === "add-again") return this.planWithFormerMembers(old);
     const members = order.members.map((index) => ids[index] as NodeId);
+    if (!this.areEnoughForAdded(old, members)) return undefined;
     for (const node of members) this.planned.add(node);
     const layout = layoutFor(config, old, { ...order, members });
     // With fewer than three members the log has a single voter, so no node is killed.
@@ -88,6 +91,12 @@ export class Operator {
     this.dead = dead;
     this.awaitRemoval(dead, state.revision, this.cluster.clock.nowMs() + ORDER_MS_MAX);
     return { kind: "plan", layout, dead: [dead] };
+  }
+
+  /** A script knows only the first placement, and not those that regional-clients.ts adds. */
+  private areEnoughForAdded({ placements }: Layout, ids: readonly NodeId[]): boolean {
+    const members = layoutSpecOf(this.cluster.config).members.filter(({ id }) => ids.includes(id));
+    return placements.slice(1).every(({ replication }) => refusalOfReplication(members, replication) === undefined);
   }
 
   private planWithFormerMembers(old: Layout): Command | undefined {

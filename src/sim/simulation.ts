@@ -43,6 +43,7 @@ import { Operator } from "./operator.js";
 import { probesOf } from "./probes.js";
 import { SimRandom } from "./random.js";
 import { REDIS_BUCKETS, RedisClients } from "./redis-clients.js";
+import { RegionalClients, regionalBuckets } from "./regional-clients.js";
 import { ROTTEN_KEYS } from "./script/draw-faults.js";
 import { hasOtherReplications } from "./script/draw-layouts.js";
 import { scrubsSoon } from "./script/draw-rot.js";
@@ -120,6 +121,7 @@ class Simulation {
   private sessionClients: SessionClients | undefined;
   private redisClients: RedisClients | undefined;
   private expiringClients: ExpiringClients | undefined;
+  private regionalClients: RegionalClients | undefined;
   private feedReaders: readonly FeedReader[] = [];
   private areClientsStopped = false;
   /** Virtual time that the final checks took; it does not count as time that the cluster needed. */
@@ -258,6 +260,11 @@ class Simulation {
       const host = this.hostFor("redis");
       this.redisClients = new RedisClients(host);
       keepBeginning(host, shape.redisGapMs, (node) => this.redisClients?.act(node));
+    }
+    if (shape.regionalGapMs !== undefined) {
+      const host = this.hostFor("regional");
+      this.regionalClients = new RegionalClients(host);
+      keepBeginning(host, shape.regionalGapMs, (node) => this.regionalClients?.act(node));
     }
     if (shape.expiringGapMs !== undefined) {
       const host = this.hostFor("expiring");
@@ -484,6 +491,7 @@ class Simulation {
     this.dropClients?.readAll(this.faults.harmed.size > 0 || this.faults.counts.has("damage"));
     this.agreedClients?.readAll(LAST_TIMEOUT_MS);
     this.conversionClients?.readAll("ALL");
+    this.regionalClients?.readAll();
     // A range ends before a cell that cannot be read. A read of the cell itself repairs it, so records come last.
     failure = this.modelledKeys.readAll(hedge) ?? failure;
     return this.rows.readAll(this.cluster, hedge, LAST_TIMEOUT_MS) ?? failure;
@@ -537,6 +545,7 @@ function clusterOf(
       ...(shape.sessionGapMs !== undefined && SESSION_BUCKETS),
       ...(shape.redisGapMs !== undefined && REDIS_BUCKETS),
       ...(shape.expiringGapMs !== undefined && EXPIRING_BUCKETS),
+      ...(shape.regionalGapMs !== undefined && regionalBuckets(shape)),
     },
     types: [
       ...(shape.hasAgreedCell === true ? [AGREED_BUCKET] : []),

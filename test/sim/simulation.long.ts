@@ -8,6 +8,7 @@ import { drawScript } from "../../src/sim/script/draw.js";
 import { FIRST_KEY } from "../../src/sim/script/draw-changes.js";
 import { CONVERSION_SEEDS_FROM, LAYOUT_SEEDS_FROM } from "../../src/sim/script/draw-layouts.js";
 import { EXPIRING_SEEDS_FROM, REDIS_SEEDS_FROM } from "../../src/sim/script/draw-redis.js";
+import { REGIONAL_SEEDS_FROM } from "../../src/sim/script/draw-regions.js";
 import { SUSPENSION_SEEDS_FROM } from "../../src/sim/script/draw-suspensions.js";
 import type { Script, ScriptStep } from "../../src/sim/script/script.js";
 import { type RunResult, simulate } from "../../src/sim/simulation.js";
@@ -20,6 +21,7 @@ const CONVERSION_SEEDS = 6;
 const REDIS_SEEDS = 8;
 const EXPIRING_SEEDS = 6;
 const SUSPENSION_SEEDS = 3;
+const REGIONAL_SEEDS = 4;
 const REPEATED_EVERY = 10;
 /** Probes that these seeds need not hit. */
 const RARE: readonly string[] = ["less important work was shed", "a field was raised"];
@@ -78,6 +80,7 @@ test(`${SEEDS} seeds pass, make every check and hit every probe, and every tenth
   runs.push(...(await runsOf(REDIS_SEEDS_FROM, REDIS_SEEDS)));
   runs.push(...(await runsOf(EXPIRING_SEEDS_FROM, EXPIRING_SEEDS)));
   runs.push(...(await runsOf(SUSPENSION_SEEDS_FROM, SUSPENSION_SEEDS)));
+  runs.push(...(await runsOf(REGIONAL_SEEDS_FROM, REGIONAL_SEEDS)));
 
   const checks = new Checks();
   for (const run of runs) checks.add(run.checks);

@@ -5,6 +5,7 @@
  */
 import { below, between, type Random } from "../../util/seeded-random.js";
 import { type FaultAt, ROTTEN_KEYS, SECOND_MS, stepsOf } from "./draw-faults.js";
+import { REGIONAL_SEEDS_FROM } from "./draw-regions.js";
 import type { Script } from "./script.js";
 
 export const SUSPENSION_SEEDS_FROM = 5_000_000;
@@ -16,6 +17,7 @@ const GAP_MS = 250;
 
 export function withSuspension(random: Random, script: Script, durationMs: number): Script {
   const { seed, shape, swarm, steps } = script;
+  if (seed >= REGIONAL_SEEDS_FROM) return script;
   // Flipped bits in a storage key make an acceptor forget its promise unnoticed, which Paxos does not tolerate.
   if (seed < SUSPENSION_SEEDS_FROM || swarm.includes(ROTTEN_KEYS)) return script;
 

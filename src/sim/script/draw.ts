@@ -36,6 +36,7 @@ import {
 import { withHeavyCaller } from "./draw-heavy.js";
 import { LAYOUT_SEEDS_FROM, withLayoutChanges } from "./draw-layouts.js";
 import { REDIS_SEEDS_FROM, withRedisKeys } from "./draw-redis.js";
+import { REGIONAL_SEEDS_FROM, regionalSize, withRegionalBuckets } from "./draw-regions.js";
 import { drawScrubber, withRottenKeys, withScrubber } from "./draw-rot.js";
 import { withSmallSegments } from "./draw-segments.js";
 import { SUSPENSION_SEEDS_FROM, withSuspension } from "./draw-suspensions.js";
@@ -63,7 +64,11 @@ export function drawScript(seed: number, size?: Pick<Shape, "nodes" | "partition
   const random = new SimRandom(seed);
   const hasRedisKeys = seed >= REDIS_SEEDS_FROM && seed < SUSPENSION_SEEDS_FROM;
   const changesLayout = seed >= REDIS_SEEDS_FROM ? seed % 3 === 2 : seed >= LAYOUT_SEEDS_FROM;
-  const drawn = withDatacenters(random.fork("datacenters"), drawShape(random.fork("shape"), changesLayout, size));
+  const isRegional = seed >= REGIONAL_SEEDS_FROM;
+  const wanted = size ?? (isRegional ? regionalSize(new SimRandom(`${seed}/regional size`)) : undefined);
+  const spreadChance = isRegional ? 1 : SPREAD_CHANCE;
+  const datacenters = random.fork("datacenters");
+  const drawn = withDatacenters(datacenters, drawShape(random.fork("shape"), changesLayout, wanted), spreadChance);
   const collection = random.fork("memory");
   const shape = happens(collection, COLLECTS_SOON_CHANCE) ? withShortLimits(collection, drawn) : drawn;
   // Some runs are long enough for the longest pause.
@@ -71,7 +76,7 @@ export function drawScript(seed: number, size?: Pick<Shape, "nodes" | "partition
     ? between(random, 60 * SECOND_MS, 90 * SECOND_MS)
     : between(random, 8 * SECOND_MS, 30 * SECOND_MS);
   const drawnFaults = drawFaults(random.fork("faults"), shape, durationMs, FAULT_CHANCE);
-  const cuts = drawDatacenterCuts(random.fork("datacenter cuts"), shape, durationMs, FAULT_CHANCE);
+  const cuts = drawDatacenterCuts(random.fork("datacenter cuts"), shape, durationMs, isRegional ? 1 : FAULT_CHANCE);
   const limping = drawLimpingDisks(random.fork("limping disks"), shape, durationMs, FAULT_CHANCE);
   const usual = {
     swarm: [...drawnFaults.swarm, ...limping.swarm, ...(cuts.length === 0 ? [] : [DATACENTER_CUT])],
@@ -106,7 +111,8 @@ export function drawScript(seed: number, size?: Pick<Shape, "nodes" | "partition
   const agreed = withAgreedClients(random.fork("agreed clients"), converting, durationMs);
   const heavy = withHeavyCaller(random.fork("heavy"), withSessions(random.fork("sessions"), agreed, durationMs));
   const bursting = withEditBursts(random.fork("bursts of edits"), heavy);
-  return withSuspension(new SimRandom(`${seed}/suspension`), bursting, durationMs);
+  const regional = withRegionalBuckets(new SimRandom(`${seed}/regional buckets`), bursting, durationMs);
+  return withSuspension(new SimRandom(`${seed}/suspension`), regional, durationMs);
 }
 
 const HEDGES: readonly HedgePolicy[] = [
@@ -288,8 +294,8 @@ const TIGHT_DISTANCE_MS_MAX = 5;
 const REPLICAS_MAX = 3;
 
 /** Spreads some of the larger clusters over two or three datacenters. Nodes are dealt to them round robin. */
-function withDatacenters(random: Random, shape: Shape): Shape {
-  if (shape.nodes < SPREAD_NODES_MIN || !happens(random, SPREAD_CHANCE)) return shape;
+function withDatacenters(random: Random, shape: Shape, chance: number): Shape {
+  if (shape.nodes < SPREAD_NODES_MIN || !happens(random, chance)) return shape;
   const datacenters = pick(random, [2, 2, 3]);
   const drawnMs = pick(random, DISTANCES_MS);
   const distanceMs = shape.limits.syncBlocksMax === undefined ? drawnMs : Math.min(drawnMs, TIGHT_DISTANCE_MS_MAX);

@@ -44,6 +44,8 @@ export interface Shape {
   readonly sessionGapMs?: number;
   /** The mean time between the calls of redis-clients.ts, in runs with merged Redis keys. */
   readonly redisGapMs?: number;
+  /** The same for regional-clients.ts. */
+  readonly regionalGapMs?: number;
   /** The same for expiring-clients.ts. */
   readonly expiringGapMs?: number;
   /** Set if all buckets have feeds, which readers follow (feed-reader.ts). */
