@@ -8,6 +8,7 @@ import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { placedBuckets } from "../../../src/core/node/bucket-definitions.js";
 import { hasNote } from "../../../src/core/replica/store-notes.js";
 import { PLACEMENTS_MAX } from "../../../src/core/ring/layout.js";
+import { missingCopiesOf, missingCopiesText } from "../../../src/core/ring/missing-copies.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { planOf, propose, settle, stateOf } from "./logged-cluster.js";
@@ -167,4 +168,9 @@ test("a new line gets the replication that it names, also if the defaults have b
   assert.deepEqual(placementsIn(stateOf(cluster, "n1")), [0, -1, 0]);
   addPlacement(cluster, { eu: 3 });
   assert.deepEqual(placementsIn(stateOf(cluster, "n1")), [0, 1, 0]);
+
+  // The same line for a bucket that lies in both datacenters already has no effect, and its operator is told so.
+  const warnings = missingCopiesOf(file, () => ({ eu: 3, us: 2 })).map((each) => missingCopiesText(each));
+  assert.equal(warnings.length, 1);
+  assert.match(warnings.join(), /eu:3 for the bucket named, but the layout has eu:3,us:2, so its keys lie in other/);
 });
