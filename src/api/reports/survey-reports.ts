@@ -45,6 +45,7 @@ export const VITALS = CLUSTER.pick({
   certificateEnds: true,
   certificateProblem: true,
   hints: true,
+  datacenterLags: true,
 })
   .extend({
     cluster: CLUSTER.shape.cluster.optional(),
@@ -71,6 +72,8 @@ const FINDING = report("Finding", {
   level: z.enum(["warning", "error"]).describe("error: requests fail, or data are lost."),
   kind: text("Such as down, disk or clock."),
   nodes: texts("Whom it concerns."),
+  datacenters: texts("The datacenters that are down, cut off or behind.").optional(),
+  effects: texts("Sentences that say what works and fails for the clients of each datacenter.").optional(),
   sentence: text("What is wrong, and what helps. Commands are in backticks."),
   command: text("The command that helps."),
 });

@@ -8,12 +8,13 @@ import type { SettingsReport } from "../../api/reports/settings-reports.js";
 import { NO_TTL } from "../../core/config/bucket-overrides.js";
 import type { ClusterConfig, Replication } from "../../core/config/cluster.js";
 import { type MissingCopies, missingCopiesOf } from "../../core/ring/missing-copies.js";
+import { lagsOf } from "../../server/survey/datacenter-faults.js";
 import { frozenFindings } from "../../server/survey/frozen-levels.js";
 import { sizeFindings } from "../../server/survey/measured-sizes.js";
 import { type Finding, type NodeReport, type Verdict, verdictOf } from "../../server/survey/verdict.js";
 import { authority } from "../../util/network.js";
 import { durationText, inDays } from "../../util/text.js";
-import { replicaCountsText } from "../../util/words.js";
+import { duration, replicaCountsText } from "../../util/words.js";
 import {
   askJson,
   Cluster,
@@ -39,6 +40,19 @@ const DOWN_RESPONSE_TIMEOUT_MS = 1000;
 /** The exit code tells whether all nodes are up and ready. Other findings leave it 0. */
 const NOT_READY: readonly Finding["kind"][] = ["down", "clock", "not-ready"];
 const COLOURS = { ok: "green", warning: "yellow", error: "red" } as const;
+const HEAD = [
+  "state",
+  "node",
+  "rack",
+  "datacenter",
+  "http",
+  "peer",
+  "partitions",
+  "rebuilding",
+  "clock",
+  "disk",
+  "version",
+];
 
 export async function status(options: ClusterOptions): Promise<ExitCode> {
   const asked = await openCluster(options);
@@ -66,8 +80,9 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
     const own: NodeReport | undefined = reports.find(({ self }) => self === node.node);
     return { ...node, version: own?.version, disk: own?.disk, slowDisk: own?.slowDisk, failingDisk: own?.failingDisk };
   });
+  const datacenterLags = worstLagsIn(reports);
   if (options.json) {
-    printJson({ verdict, ...cluster, nodes, edits: edits.length === 0 ? undefined : edits });
+    printJson({ verdict, ...cluster, nodes, datacenterLags, edits: edits.length === 0 ? undefined : edits });
     return exitCode;
   }
   printVerdict(verdict);
@@ -79,24 +94,12 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
   print(
     `as ${cluster.self} sees it: version ${cluster.version}, up for ${span(cluster.uptimeMs)}, ${counted(cluster.rows, "record")}`,
   );
+  if (datacenterLags !== undefined) print(`behind by at most: ${datacenterLags.map(lagText).join(", ")}`);
   if (cluster.refusing !== undefined)
     print(paint("red", `${cluster.self} refuses all client requests: ${cluster.refusing}`));
   for (const line of lossOf(cluster)) print(paint("red", line));
-  const head = [
-    "state",
-    "node",
-    "rack",
-    "datacenter",
-    "http",
-    "peer",
-    "partitions",
-    "rebuilding",
-    "clock",
-    "disk",
-    "version",
-  ];
-  print(`\n${table([head, ...nodes.map((node) => nodeRow(node, cluster.self))], [6, 7, 8], 1)}`);
-  for (const line of membersAdviceOf(cluster)) print(line);
+  print(`\n${table([HEAD, ...nodes.map((node) => nodeRow(node, cluster.self))], [6, 7, 8], 1)}`);
+  for (const line of membersAdviceOf(cluster, verdict)) print(line);
   for (const warning of nodes.flatMap((node) => warningsOf(node, cluster.self))) print(paint("yellow", warning));
   for (const line of differencesOf(cluster)) print(paint("yellow", line));
   for (const edit of edits) print(paint("yellow", visible(editText(edit))));
@@ -144,10 +147,11 @@ function missingCopiesIn(file: ClusterConfig, { phase, buckets, defaults }: Clus
 }
 
 /** The nodes that wait to be added, and what to do about a member that will not come back. */
-function membersAdviceOf({ nodes, waiting = [], change }: ClusterStatus): string[] {
+function membersAdviceOf({ nodes, waiting = [], change }: ClusterStatus, { findings }: Verdict): string[] {
   const lines = waiting.map((id) => `${shown(id)} runs, but is no member: murmur layout add ${shown(id)} stages it`);
   const down = nodes.find(({ state, flapping }) => state === "down" && !flapping)?.node;
-  if (down === undefined || change !== undefined || waiting.length > 0) return lines;
+  const isDatacenterCut = findings.some(({ effects }) => effects !== undefined);
+  if (down === undefined || isDatacenterCut || change !== undefined || waiting.length > 0) return lines;
   return [
     `if ${down} is lost for good, start it on any host with a new data directory, or stage murmur layout remove ${down}`,
   ];
@@ -183,8 +187,21 @@ async function settingsOfAll(
 
 function printVerdict({ level, sentence, findings }: Verdict): void {
   print(paint(["bold", COLOURS[level]], visible(asTyped(sentence))));
-  for (const other of findings.slice(1)) print(paint(COLOURS[other.level], visible(asTyped(other.sentence))));
+  for (const [index, each] of findings.entries()) {
+    if (index > 0) print(paint(COLOURS[each.level], visible(asTyped(each.sentence))));
+    for (const effect of each.effects ?? []) print(`  ${visible(effect)}`);
+  }
   print("");
+}
+
+function worstLagsIn(reports: readonly NodeReport[]): ClusterStatus["datacenterLags"] {
+  const lags = [...lagsOf(reports)].sort(([one], [other]) => one.localeCompare(other));
+  return lags.length === 0 ? undefined : lags.map(([datacenter, lagMs]) => ({ datacenter, lagMs }));
+}
+
+/** Only a datacenter that lacks nothing shows 0 s. */
+function lagText({ datacenter, lagMs }: { readonly datacenter: string; readonly lagMs: number }): string {
+  return `${shown(datacenter)} ${duration(Math.ceil(lagMs / 1000))}`;
 }
 
 /** All nodes are up, and none is known not to be ready. */

@@ -17,6 +17,7 @@ import type { Cancel, NodeId } from "../ports.js";
 import type { PartitionSet } from "../ring/ring.js";
 import type { Refused, Reply, RequestOf, SyncShared, SyncSharedReply } from "../rpc/messages.js";
 import type { SyncDeps } from "./blocks.js";
+import { DatacenterLag } from "./datacenter-lag.js";
 import { type SessionEnd, type SessionOrder, type SessionReport, SyncSession } from "./exchange.js";
 import { BlockResponses } from "./exchange-responses.js";
 import { serveFetch } from "./fetch-response.js";
@@ -46,6 +47,7 @@ interface QueuedOrder extends SessionOrder {
 }
 
 export class AntiEntropy {
+  readonly datacenterLag: DatacenterLag;
   /** Peers to sync with. */
   private readonly waiting = new Set<NodeId>();
   /** Peers that were busy; they are tried again soon. */
@@ -75,6 +77,7 @@ export class AntiEntropy {
     private readonly others: readonly NodeId[],
   ) {
     this.fill = new Fill(deps, others);
+    this.datacenterLag = new DatacenterLag(deps);
   }
 
   /** Syncs with peers, now and at intervals. */
@@ -83,6 +86,7 @@ export class AntiEntropy {
   }
 
   private tick(): void {
+    this.datacenterLag.tick();
     if (this.deps.readiness.rebuilding > 0) this.wakeAll();
     else this.wakeDue();
     const { syncIntervalMs, syncRetryMs } = this.deps.limits;
@@ -187,7 +191,8 @@ export class AntiEntropy {
       if (isFilling && (running.has(peer) || fill.openAt(peer).length === 0)) continue;
       this.waiting.delete(peer);
       if (!this.deps.isAlive(peer)) continue;
-      return this.begin({ peer, isCheck: false, bucket: undefined, isRoutine: true }, (end) => {
+      const movesYoung = this.datacenterLag.needsYoungRecords(peer);
+      return this.begin({ peer, isCheck: false, bucket: undefined, isRoutine: true, movesYoung }, (end) => {
         if (end === "busy") this.retry(peer);
         if (end === "broken") this.unfinished.add(peer);
       });
@@ -196,13 +201,14 @@ export class AntiEntropy {
 
   private begin(order: SessionOrder, onEnd: QueuedOrder["onEnd"]): void {
     const { clock, log, meter } = this.deps;
-    const startedMs = clock.nowMs();
+    const [startedMs, startedWallMs] = [clock.nowMs(), clock.wallMs()];
     const { peer } = order;
-    const session = new SyncSession(this.deps, order, {
+    const session: SyncSession = new SyncSession(this.deps, order, {
       beginExchange: (wanted, readyPartitions) => this.beginExchange(order, wanted, readyPartitions),
       isExtra: () => this.running.keys().next().value !== peer,
       onEnd: (end, report) => {
         this.running.delete(peer);
+        this.datacenterLag.onSyncEnded(peer, startedWallMs, session.proofAfter(end), end === "broken");
         // The peer may have another share, and the rest has to be compared.
         if (this.fill.end(peer, end === "complete") && end === "complete") this.waiting.add(peer);
         if (this.exchange?.isOurs === true) this.release(peer, end);

@@ -49,6 +49,7 @@ import {
   WHOLE_RING,
 } from "./blocks.js";
 import { CrowdedBlock, type Treatment } from "./crowded-block.js";
+import type { Proof } from "./datacenter-lag.js";
 import { type CountedBlock, spansOf } from "./fetch-spans.js";
 import { WINDOW_PAGES_MAX } from "./fetch-window.js";
 import { isWorthGuessing, RecentSync } from "./recent-sync.js";
@@ -74,6 +75,8 @@ export interface SessionOrder {
   readonly isWhole?: boolean;
   /** The session is one of anti-entropy's own: nobody waits for it, and the peer leads such sessions too. */
   readonly isRoutine?: boolean;
+  /** Young records that differ are moved too, in both directions. */
+  readonly movesYoung?: boolean;
   readonly move?: Move;
 }
 
@@ -147,6 +150,8 @@ export class SyncSession {
   private differing = 0;
   private peerReadyPartitions: readonly Uint8Array[] = [];
   private isPeerEmpty = false;
+  /** The result of the first comparison. */
+  private comparison: Proof | undefined;
   /** The shortest time in which the peer has replied. */
   private roundTripMs = Number.POSITIVE_INFINITY;
   /** Several requests may be in flight, and the first one that fails ends the session. */
@@ -186,6 +191,7 @@ export class SyncSession {
       this.isPeerEmpty = reply.disk?.isEmpty === true;
       diskNews.hear(this.order.peer, reply.disk, reply.horizonUs);
       this.deps.restoredRecords.onNews(this.order.peer, reply.readyPartitions);
+      this.comparison = reply.same ? { kind: "equal", digest } : { kind: "differing" };
       if (reply.same) return this.complete();
       const granted = this.host.beginExchange(this.partitions, reply.readyPartitions);
       if (granted === undefined) return this.end("busy");
@@ -210,6 +216,18 @@ export class SyncSession {
 
   report(): SessionReport {
     return { partitions: this.compared, differing: this.differing, ...this.transfer.moved };
+  }
+
+  /** What the session has shown at its end: see datacenter-lag.ts. */
+  proofAfter(end: SessionEnd): Proof | undefined {
+    const { comparison, order, deps } = this;
+    if (comparison === undefined || order.isRoutine !== true) return undefined;
+    const hasComparedAll = this.partitions.all.length === usualPartitions(deps.ring, order.peer).all.length;
+    const isSameStore = deps.incarnationsWith(order.peer) === this.incarnations;
+    const hasLeftNothing = this.notSynced.size === 0 && !this.transfer.wasPushRefused;
+    if (end !== "complete" || !hasComparedAll || !isSameStore || !hasLeftNothing) return { kind: "differing" };
+    if (comparison.kind === "equal") return comparison;
+    return { kind: order.movesYoung === true ? "delivered" : "delivered-settled" };
   }
 
   private next(): void {
@@ -464,12 +482,13 @@ export class SyncSession {
     if (this.isHandOver) return this.handOverRecords(ours, theirs);
     if (ours.isDamaged) this.markNotSynced(placement, block);
     const difference = differenceOf(ours, theirs);
+    const { isWhole = false, movesYoung = false } = this.order;
     for (const { storageKey, young } of difference.theirs) {
       // A rebuilding node takes young records too: it must not become ready while a write is still on its way to it.
-      const isWanted = !young || this.deps.readiness.rebuilding > 0 || this.order.isWhole === true;
+      const isWanted = !young || this.deps.readiness.rebuilding > 0 || isWhole || movesYoung;
       if (isWanted) this.onDiffering(storageKey, "pull");
     }
-    for (const { storageKey, young } of difference.ours) if (!young) this.onDiffering(storageKey, "push");
+    for (const { storageKey, young } of difference.ours) if (!young || movesYoung) this.onDiffering(storageKey, "push");
     return difference.next;
   }
 

@@ -61,6 +61,8 @@ export class Transfer {
   private windowPages = 1;
   /** Records moved so far. */
   readonly moved = { pulled: 0, pushed: 0 };
+  /** The peer has not stored a record that it lacks, as when its disk is full. */
+  wasPushRefused = false;
 
   constructor(
     private readonly deps: SyncDeps,
@@ -239,6 +241,7 @@ export class Transfer {
     const onPushed = (): void => void this.deps.throttle.soon(() => this.run(onMoved));
     if (entries.length === 0) return onPushed();
     this.host.call({ kind: "merge", cause: "sync", entries }, ({ results }) => {
+      this.wasPushRefused ||= results.some(({ status }) => status !== "ok" && status !== "stale");
       this.decideRefused(
         entries.filter((_, index) => results[index]?.status === "stale"),
         onPushed,

@@ -10,6 +10,7 @@ import { type MissingCopies, missingCopiesText } from "../../core/ring/missing-c
 import { lostFilesAdvice } from "../../machine/storage/lost-files-advice.js";
 import { bytesText, counted, duration, grouped, list } from "../../util/words.js";
 import { type BadLinks, FLAPPING_REMEDY, flappingText, worstLinked } from "./bad-links.js";
+import { behindOf, DatacenterLinks, datacenterCutOf } from "./datacenter-faults.js";
 import { type LevelsView, unmetLevelsText } from "./unmet-levels.js";
 
 type Troubles =
@@ -32,6 +33,7 @@ type Troubles =
   | "missingCopies"
   | "waiting"
   | "process"
+  | "datacenterLags"
   | "clockSkewMsMax";
 
 /** What the verdict reads of a node's `/v1/cluster`. */
@@ -74,10 +76,15 @@ export interface Finding {
     | "edits"
     | "levels"
     | "hints"
+    | "behind"
     | "dead-records"
     | "size"
     | "versions";
   readonly nodes: readonly string[];
+  /** The datacenters that are down, cut off or behind as a whole. */
+  readonly datacenters?: readonly string[];
+  /** Further sentences, which say what works and fails for the clients of each datacenter. */
+  readonly effects?: readonly string[];
   /** What is wrong and what helps. The sentence has the command in backticks. */
   readonly sentence: string;
   readonly command: string;
@@ -92,7 +99,7 @@ export interface Verdict {
   readonly findings: readonly Finding[];
 }
 
-type Reports = readonly [NodeReport, ...NodeReport[]];
+export type Reports = readonly [NodeReport, ...NodeReport[]];
 
 const DAY_MS = 86_400_000;
 /**
@@ -117,17 +124,22 @@ export function verdictOf(
 ): Verdict {
   const [view] = reports;
   const silent = view.nodes.map(({ node }) => node).filter((id) => !reports.some(({ self }) => self === id));
-  const isMissed = (id: string) => 2 * reports.filter((report) => misses(report, id)).length >= reports.length;
-  const down = silent.filter((id) => isMissed(id) && !isFlapping(reports, id));
+  const links = new DatacenterLinks(reports);
+  const down = silent.filter((id) => isMissed(reports, links, id) && !isFlapping(reports, id));
   const unasked = silent.filter((id) => !down.includes(id));
   const clocks = clocksOf(reports, unasked);
   const waiting = waitingOf(reports, [...down, ...clocks.flatMap(({ nodes }) => nodes)]);
   const stuck = idsOf(reports, ({ slowDisk, failingDisk }) => slowDisk?.state === "hung" || failingDisk !== undefined);
-  const cuts = cutOf(reports, down, placements);
+  const ofDatacenters = datacenterCutOf(links, reports, placements, down);
+  // That finding tells the effects of all missing nodes together.
+  const forEffects = ofDatacenters.length === 0 ? placements : undefined;
+  const cuts = cutOf(reports, links, down, forEffects);
+  const beyondCut = links.names.flatMap((name) => (links.cutFrom(name).length > 0 ? links.nodesIn(name) : []));
   const all = [
     // This comes first, because the remedy of another finding may be a restart, which would lose the data.
     ...deletedFilesOf(reports),
-    ...downOf(down, [...waiting.keys()], reports, placements, isOverPeerLinks),
+    ...ofDatacenters,
+    ...downOf(down, [...waiting.keys()], reports, forEffects, isOverPeerLinks),
     ...lossOf(reports),
     // This comes before the ends, whose remedy the operator may just have tried.
     ...unloadedCertificatesOf(reports),
@@ -146,7 +158,8 @@ export function verdictOf(
     ...changeOf(reports),
     ...copiesOf(reports),
     ...settingsOf(reports),
-    ...hintsOf(reports, [...down, ...stuck, ...cuts.flatMap(({ nodes }) => nodes)]),
+    ...behindOf(links, reports),
+    ...hintsOf(reports, [...down, ...stuck, ...beyondCut, ...cuts.flatMap(({ nodes }) => nodes)]),
     ...archivesOf(reports),
     ...archiveVolumesOf(reports),
     ...deadRecordsOf(reports),
@@ -164,8 +177,11 @@ export function verdictOf(
   return { level: "ok", sentence, command: undefined, findings };
 }
 
-function misses({ nodes }: NodeReport, id: string): boolean {
-  return nodes.some(({ node, state }) => node === id && state === "down");
+/** Whether at least half of the nodes miss this one. Those beyond a cut between datacenters cannot tell. */
+function isMissed(reports: Reports, links: DatacenterLinks, id: string): boolean {
+  const witnesses = reports.filter(({ self }) => !links.separates(self, id));
+  const missing = witnesses.filter(({ nodes }) => nodes.some(({ node, state }) => node === id && state === "down"));
+  return missing.length > 0 && 2 * missing.length >= witnesses.length;
 }
 
 function downOf(
@@ -222,11 +238,16 @@ function isFlapping(reports: Reports, id: string): boolean {
  * Nodes that run, but do not reach each other, or keep losing each other. Of each kind, the one with the most such
  * peers is named.
  */
-function cutOf(reports: Reports, down: readonly string[], placements: RingStatus["placements"] | undefined): Finding[] {
+function cutOf(
+  reports: Reports,
+  links: DatacenterLinks,
+  down: readonly string[],
+  placements: RingStatus["placements"] | undefined,
+): Finding[] {
   const running = reports[0].nodes.map(({ node }) => node).filter((id) => !down.includes(id));
   const seen = new Map(reports.map(({ self, nodes }) => [self, nodes]));
   const seenBy = (id: string, fits: (member: NodeReport["nodes"][number]) => boolean | undefined) =>
-    (seen.get(id) ?? []).filter(fits).map(({ node }) => node);
+    (seen.get(id) ?? []).flatMap((member) => (fits(member) && !links.separates(id, member.node) ? member.node : []));
   const flapsWith = (id: string) => seenBy(id, ({ flapping }) => flapping);
   const missedBy = (id: string) =>
     seenBy(id, ({ node, state, flapping }) => state === "down" && !flapping && !flapsWith(node).includes(id));

@@ -14,6 +14,8 @@ export interface Headline {
   readonly title: string;
   /** The sentences below the title. Commands are in backticks. */
   readonly text: string;
+  /** What works and fails for the clients of each datacenter. */
+  readonly effects?: readonly string[] | undefined;
   readonly command?: string;
   readonly why?: string;
 }
@@ -52,11 +54,19 @@ export function headlineOf({ overview, limit }: Live, nodes: readonly NodeView[]
   const [worst] = overview.findings;
   if (limit !== undefined) return withoutFindings(nodes, limit);
   if (worst === undefined) return allIsWell(overview, nodes);
+  if (worst.datacenters !== undefined) return ofDatacenters(worst, worst.datacenters);
   if (worst.kind === "down") return down(worst, nodes, overview.cluster.self);
   const areLinksUp = overview.vitals.every((each) => each.nodes.every(({ state }) => state !== "down"));
   if (worst.kind === "cut-off" && areLinksUp) return brokenLately(worst);
   const title = TITLES[worst.kind]?.(worst) ?? "Something needs a look.";
   return { level: worst.level, title, text: worst.sentence, command: worst.command };
+}
+
+const STATES_OF_DATACENTERS: Readonly<Record<string, string>> = { down: "down or cut off", "cut-off": "cut off" };
+
+function ofDatacenters({ level, kind, sentence, command, effects }: Finding, names: readonly string[]): Headline {
+  const title = `The datacenter${names.length === 1 ? "" : "s"} ${are(names)} ${STATES_OF_DATACENTERS[kind] ?? kind}.`;
+  return { level, title, text: sentence, effects, command };
 }
 
 /** Links count as cut for a while after they have broken several times. Nobody knows yet whether they will hold. */

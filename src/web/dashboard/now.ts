@@ -30,7 +30,7 @@ interface NowProps {
 
 export function Now({ live: { overview, limit }, nodes, headline, isStale }: NowProps): VNode {
   const [picked, setPicked] = useState<string | undefined>(undefined);
-  const { title, text, command, why } = headline;
+  const { title, text, effects, command, why } = headline;
   const further = isStale ? [] : overview.findings.slice(1);
   const hasFigures = limit === undefined;
   const lacking = overview.missing.filter((missing) => missing.why !== "down");
@@ -40,11 +40,12 @@ export function Now({ live: { overview, limit }, nodes, headline, isStale }: Now
     <header class="head">
       <h1>${title.split(/(?<=\.) /).map((sentence) => html`<span>${sentence}</span> `)}</h1>
       <p class="lead">${withCode(text)}</p>
+      ${effects && html`<ul class="findings" aria-label="Whom it affects">${effects.map((each) => html`<li>${each}</li>`)}</ul>`}
       ${command && h(Command, { text: command, why })}
       ${
         further.length > 0 &&
         html`<ul class="findings" aria-label="Also wrong">
-          ${further.map(({ level, sentence }) => html`<li class=${level}>${withCode(sentence)}</li>`)}
+          ${further.map(({ level, sentence, effects = [] }) => html`<li class=${level}>${withCode([sentence, ...effects].join(" "))}</li>`)}
         </ul>`
       }
     </header>
