@@ -36,6 +36,11 @@ export interface ClusterNode {
   readonly pid: number | undefined;
 }
 
+/** What the process of an earlier release reads in place of `distances`. It knows one delay for all far nodes. */
+interface EarlierFaults {
+  readonly distance: { readonly to: readonly NodeId[]; readonly delayMs: number };
+}
+
 /** How MurmurDB's own tests start a node otherwise: from an earlier release, behind proxies, or as `murmur node`. */
 export interface Launch extends Pick<StartMessage, "wallOffsetMs" | "bootId"> {
   readonly processFile?: string;
@@ -233,13 +238,15 @@ export class TestNode implements ClusterNode {
     return confirmation.refusal;
   }
 
-  private get faults(): Faults {
+  private get faults(): Faults & EarlierFaults {
     const { cutTo, cutFrom, slowness, shared } = this;
     const distances = shared.config.nodes.flatMap(({ id, datacenter }) => {
       const delayMs = distanceMsBetween(shared.distanceMs, this.datacenter, datacenter);
       return delayMs ? { to: id, delayMs } : [];
     });
-    return { cutTo: [...cutTo], cutFrom: [...cutFrom], slowness, distances };
+    const delayMs = distances.reduce((longest, each) => Math.max(longest, each.delayMs), 0);
+    const distance = { to: distances.map(({ to }) => to), delayMs };
+    return { cutTo: [...cutTo], cutFrom: [...cutFrom], slowness, distances, distance };
   }
 
   private async ask(command: Command): Promise<Confirmation | undefined> {
