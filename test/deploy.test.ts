@@ -297,6 +297,7 @@ test("the timer backs up the data of the node's unit, at the same moment on all 
   const shared = /^User=.*|--(?:config|data) \S+/gm;
   assert.deepEqual(service.match(shared), pageText("deploy/systemd/murmur@.service").match(shared));
   assert.match(timer, /^OnCalendar=.* UTC$/m);
+  assert.doesNotMatch(timer, /^Persistent=/m, "a backup that catches up runs alone");
   assert.ok(Number(/^AccuracySec=(\d+)s$/m.exec(timer)?.[1]) * 1000 < DEFAULT_LIMITS.backupHoldMsMax);
 
   const paths = units.map((unit) => fileURLToPath(new URL(unit, ROOT)));

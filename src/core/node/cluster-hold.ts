@@ -25,7 +25,10 @@ export interface HoldOutcome {
 }
 
 export interface HoldApi {
-  /** With `isForAll` the hold lasts until the snapshots of all members are reported, by this holder or by others. */
+  /**
+   * With `isForAll` the hold lasts until the snapshots of all members are reported, by this holder or by others. No hold
+   * begins while a member cannot be asked, because it would pause transactions for nothing.
+   */
   take(name: string, isForAll: boolean, done: (outcome: HoldOutcome) => void): void;
   release(name: string, opened: readonly NodeId[], done: (outcome: HoldOutcome) => void): void;
 }
@@ -52,6 +55,9 @@ export class ClusterHold implements HoldApi {
   }
 
   take(name: string, isForAll: boolean, done: (outcome: HoldOutcome) => void): void {
+    const { isAlive, isConnected } = this.deps;
+    // The release of nothing gives the outcome that names the missing members.
+    if (this.someOtherMember((node) => !isAlive(node) || !isConnected(node))) return this.release(name, [], done);
     const nodes = isForAll ? nodesWithRecords(this.deps.ring) : [];
     this.askMembers({ kind: "hold", action: "take", name, nodes }, done);
   }
@@ -62,13 +68,15 @@ export class ClusterHold implements HoldApi {
   }
 
   onRequest({ action, name, nodes }: MessageOf<"hold">, reply: (reply: MessageOf<"hold-reply">) => void): void {
-    const { backupHold, limits, turn } = this.deps;
+    const { backupHold, limits, turn, isAlive } = this.deps;
     const { random, storage } = turn.world;
     this.processName ??= `${random.u32()}-${random.u32()}`;
     const respond = () => reply({ kind: "hold-reply", progress: `${this.processName}:${backupHold.phasesSent}` });
     // Other members may still send phases when this one has granted the hold, so the file has to follow until its end.
     const grant = () => storage.keepFileCurrent?.(() => backupHold.isTaken) !== false && respond();
-    if (action === "take") return backupHold.take({ name, awaited: nodes }, limits.backupHoldMsMax, grant);
+    const isMemberDown = () => this.someOtherMember((node) => !isAlive(node));
+    if (action === "take")
+      return backupHold.take({ name, awaited: nodes }, limits.backupHoldMsMax, isMemberDown, grant);
     // The response comes first, because the release sends the phases that have waited.
     respond();
     backupHold.release(name, nodes);
@@ -80,6 +88,11 @@ export class ClusterHold implements HoldApi {
   admits(from: NodeId, { step: phase }: MessageOf<"propose">): boolean {
     const { ring, backupHold } = this.deps;
     return phase === undefined || nodesWithRecords(ring).includes(from) || backupHold.tryPhase();
+  }
+
+  private someOtherMember(fits: (node: NodeId) => boolean): boolean {
+    const { ring } = this.deps;
+    return nodesWithRecords(ring).some((node) => node !== ring.self && fits(node));
   }
 
   private askMembers(request: MessageOf<"hold">, done: (outcome: HoldOutcome) => void): void {

@@ -28,6 +28,9 @@ import type { Cancel, Clock, NodeId } from "../../ports.js";
 /** How long running attempts get to end. The keys that they still have locked then stay so during the hold. */
 export const DRAIN_MS_MAX = 1000;
 
+/** How often a hold that waits for other hosts looks whether a member has gone down. */
+const CHECK_MEMBERS_MS = 100;
+
 /** One run of `murmur backup`. */
 export interface Holder {
   readonly name: string;
@@ -104,14 +107,16 @@ export class BackupHold {
 
   /**
    * Begins the hold for at most `forMs`, or joins it without making it longer. `onHeld` comes when phases have stopped.
+   * No other host can join the hold while a member is down, so it then waits for none.
    */
-  take({ name, awaited }: Holder, forMs: number, onHeld: () => void): void {
+  take({ name, awaited }: Holder, forMs: number, isMemberDown: () => boolean, onHeld: () => void): void {
     if (this.phase === "free") {
       this.phase = "draining";
       this.awaited.clear();
       this.opened.clear();
       this.timers.push(this.clock.after(DRAIN_MS_MAX, () => this.endDraining()));
       this.timers.push(this.clock.after(forMs, () => this.end()));
+      this.watchMembers(isMemberDown);
     }
     this.holders.add(name);
     for (const node of awaited) this.awaited.add(node);
@@ -130,6 +135,11 @@ export class BackupHold {
   /** Cancels the timers, because this node stops. */
   stop(): void {
     for (const cancel of this.timers.splice(0)) cancel();
+  }
+
+  private watchMembers(isMemberDown: () => boolean): void {
+    const check = () => (this.missing.length > 0 && isMemberDown() ? this.end() : this.watchMembers(isMemberDown));
+    this.timers.push(this.clock.after(CHECK_MEMBERS_MS, check));
   }
 
   private delayForCutMs(): number {

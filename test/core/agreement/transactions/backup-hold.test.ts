@@ -233,6 +233,40 @@ test("a hold lasts for all its holders, and for the hosts that have not come yet
   assert.deepEqual([idOf(last), last.held, last.awaited], [before, false, []]);
 });
 
+test("no hold begins while a member is down, or has just lost its connection", () => {
+  const scene = new Scene({ nodes: 8, replication: 3 });
+  const { cluster } = scene;
+  const down = scene.first.owners.at(-1) as string;
+  const expectNoHold = () => {
+    const { failures, held } = scene.take("a", true);
+    assert.deepEqual([failures.length, failures[0]?.startsWith(down), held], [1, true, false]);
+    const { commits } = scene;
+    scene.transact(scene.bystander);
+    cluster.run(3000);
+    assert.equal(scene.commits, commits + 1);
+  };
+  cluster.crash(down);
+  cluster.network.unconnected.add(down);
+  expectNoHold();
+  cluster.network.unconnected.clear();
+  cluster.run(HOLD_MS);
+  expectNoHold();
+});
+
+test("a hold waits for the other hosts while all members are up, and ends when one goes down", () => {
+  const scene = new Scene();
+  const { cluster, coordinator, bystander } = scene;
+  scene.take("a", true);
+  scene.release("a", [bystander]);
+  scene.transact(bystander);
+  cluster.run(HOLD_MS / 4);
+  assert.equal(scene.commits, 0);
+  cluster.crash(coordinator);
+  cluster.run(HOLD_MS / 4);
+  const { held, awaited } = scene.release();
+  assert.deepEqual([scene.commits, held, awaited.includes(coordinator)], [1, false, true]);
+});
+
 test("a node that is no member does not get round the hold", () => {
   const scene = new Scene({ nodes: 5, spares: 1 });
   scene.take();
