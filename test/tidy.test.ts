@@ -90,7 +90,6 @@ const TOO_COMPLEX: readonly string[] = [
   "src/cli/connection/cluster.ts: ask",
   "src/cli/export/export.ts: exportBucket",
   "src/cli/export/field-table.ts: cells",
-  "src/cli/stores/backup-list.ts: listBackups",
   "src/cli/stores/backup.ts: backup",
   "src/core/cluster-log/next-command.ts: awaited",
   "src/core/crdt/packed/packed-merge.ts: walkBoth",

@@ -23,13 +23,13 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import type { BucketConfig, ClusterConfig } from "../core/config/cluster.js";
+import type { StoppedPeriod } from "../core/membership/restored-backup.js";
 import { errorCode } from "../machine/storage/errors.js";
 import { syncDirectory, syncFile } from "../machine/storage/files.js";
 import { FIRST_FORMAT, NEWEST_FORMAT, USUAL_FORMAT } from "../machine/storage/format.js";
 import { type Connection, lockDirectory } from "../machine/storage/open.js";
 import { PRIVATE_DIRECTORY } from "../machine/system/private-paths.js";
 import type { Mark } from "./archive/files.js";
-import type { StoppedPeriod } from "./stopped-period.js";
 
 /** One file in a node's chain: the time of its backup, and its level (see `nextChain`). */
 export interface ChainLink {
@@ -53,7 +53,7 @@ export interface NodeBackup {
   readonly stopped?: StoppedPeriod | null | undefined;
   /** The backup's place in the node's archive. */
   readonly mark?: Mark | undefined;
-  /** The paths of the chain's files and of a temporary one that follows them: see archive/fold.ts. No manifest has this. */
+  /** The paths of the chain's files, and perhaps of a temporary one that follows (archive/fold.ts). No manifest has this. */
   readonly files?: readonly string[];
 }
 
@@ -87,7 +87,13 @@ export function backedUpFile({ limits, defaults, buckets, writtenKeys }: Cluster
 }
 
 /** The hold on transactions within which a backup opened its snapshots. Backups with the same id fit together. */
-export type HoldRecord = { readonly id: string } | { readonly id: null; readonly reason: string };
+export type HoldRecord =
+  | {
+      readonly id: string;
+      /** The nodes that are not known to have opened their snapshots within it. Releases up to 0.12.0 do not note them. */
+      readonly without?: readonly string[];
+    }
+  | { readonly id: null; readonly reason: string };
 
 /** The content of backup.json. */
 export interface Backup {

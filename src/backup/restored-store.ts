@@ -6,12 +6,14 @@
  */
 import { chownSync, existsSync, mkdirSync, renameSync, rmSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
+import type { RestoredBackup } from "../core/membership/restored-backup.js";
 import type { Write } from "../core/ports.js";
 import { openErrorOf } from "../machine/storage/errors.js";
 import { copyOf, removeCopy, SUFFIXES, syncDirectory, syncFile } from "../machine/storage/files.js";
 import { type Connection, closeLast, connect, lockDirectory } from "../machine/storage/open.js";
 import { Table } from "../machine/storage/table.js";
 import { closeToOthers } from "../machine/system/private-paths.js";
+import { removeRestoreNote, writeRestoreNote } from "./restore-note.js";
 
 export class RestoredStore {
   /** Whether the directory has a store already. */
@@ -58,7 +60,7 @@ export class RestoredStore {
   }
 
   /** Puts the new file in place. A directory that has data is renamed to `aside` first. */
-  finish(aside: string): void {
+  finish(aside: string, note?: RestoredBackup): void {
     const { dir, file, target } = this;
     if (this.hasData) {
       const { mode, uid, gid } = statSync(dir);
@@ -67,17 +69,25 @@ export class RestoredStore {
       renameSync(dir, aside);
       mkdirSync(dir, { mode });
       changeReplica({ uid, gid }, dir);
+      this.leaveNote(note);
       renameSync(join(aside, "store.db.salvaged"), file);
     } else {
       // A log or a name that was left without its store does not belong to the new one.
       for (const suffix of SUFFIXES) rmSync(file + suffix, { force: true });
       changeReplica(statSync(dir), join(dir, "lock.db"));
+      this.leaveNote(note);
       renameSync(target, file);
     }
     changeReplica(statSync(dir), file);
     syncDirectory(dir);
     syncDirectory(dirname(dir));
     this.lock.close();
+  }
+
+  /** The note comes before the store, so that no node starts without it. */
+  private leaveNote(note: RestoredBackup | undefined): void {
+    removeRestoreNote(this.dir);
+    if (note !== undefined) changeReplica(statSync(this.dir), writeRestoreNote(this.dir, note));
   }
 
   /** Leaves the files of the directory as they were. */

@@ -3,13 +3,8 @@
  */
 import { existsSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
+import type { StoppedPeriod } from "../core/membership/restored-backup.js";
 import { connect } from "../machine/storage/open.js";
-
-/** A period of the wall clock in which a store did not change, and at whose end no node ran on it. */
-export interface StoppedPeriod {
-  readonly fromMs: number;
-  readonly toMs: number;
-}
 
 /** Returns null if a node runs on the store, or has changed it since `sinceMs`, or if that cannot be told. */
 export function stoppedPeriodOf(store: string, sinceMs: number): StoppedPeriod | null {

@@ -49,6 +49,10 @@ const LEVELS = "ONE, TWO, THREE, QUORUM, ALL, LOCAL_ONE, LOCAL_QUORUM, EACH_QUOR
 export const READ_LEVEL = () => new Option("--consistency <level>", `how many replicas must respond: ${LEVELS}`);
 export const WRITE_LEVEL = () => new Option("--consistency <level>", `how many replicas must respond: ANY, ${LEVELS}`);
 
+export const FROM_BACKUP = (description: string) =>
+  new Option("--from-backup <dir>", `${description}; repeat it for the directory of each host`).argParser(
+    (dir, earlier: readonly string[] = []) => [...earlier, dir],
+  );
 export const AS_OF = () =>
   new Option("--as-of <time>", 'replay the archive up to 2026-12-20T14:02Z, "15 minutes ago" or latest').conflicts(
     "at",

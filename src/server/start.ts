@@ -12,6 +12,7 @@ import { resolve } from "node:path";
 import type { ProcessStatus } from "../api/reports/reports.js";
 import { NodeArchive } from "../backup/archive/node-archive.js";
 import { lastFileBeforeStop } from "../backup/archive/stop-note.js";
+import { removeRestoreNote, restoreNoteIn } from "../backup/restore-note.js";
 import { fileSettingsOf } from "../cluster-file/file-settings.js";
 import { readStateRecord, type StateRecord } from "../core/cluster-log/records.js";
 import {
@@ -296,6 +297,9 @@ class Starting {
     const peerSettings = new PeerSettings(node.id, live.sharedSettings(node), log, () => this.onOtherLayout());
     const isAsking = mayAsk && record === undefined;
     this.announce(peerSettings, node, record, isAsking);
+    // A note may have outlasted a store that was deleted.
+    if (record !== undefined || holdsRecords(storage))
+      peerSettings.own = { ...peerSettings.own, restored: restoreNoteIn(this.options.dataDir) };
     const versions = new MemberVersions(storage, storage.format);
     const peers = peersOf(config, record?.state);
     const options = {
@@ -388,6 +392,8 @@ class Starting {
       respondToSurvey: (question) => http.respondToSurvey(question),
     });
     if (localNode.ring.members.length === 1) versions.save();
+    if (restoreNoteIn(this.options.dataDir) !== undefined)
+      this.awaitReady(localNode, () => this.forgetRestore(peerSettings));
     const { config } = localNode;
     const connectionsMax = this.connectionsMax();
     const host = this.host(localNode, peerSettings, () => ({ connections: http.connections, connectionsMax }));
@@ -534,6 +540,15 @@ class Starting {
     if (this.isClosing) return;
     if (this.waitsFor(localNode) === undefined) onReady();
     else this.clock.after(READY_CHECK_MS, () => this.awaitReady(localNode, onReady));
+  }
+
+  private forgetRestore(peerSettings: PeerSettings): void {
+    peerSettings.own = { ...peerSettings.own, restored: undefined };
+    try {
+      removeRestoreNote(this.options.dataDir);
+    } catch (error) {
+      this.options.log.warn("the note of the restore cannot be deleted", { error });
+    }
   }
 
   private onVerdict(refusal: Refusal): void {

@@ -6,16 +6,20 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { backupsIn } from "../../src/backup/backup-folder.js";
+import { reportBackupAge } from "../../src/backup/archive/backup-notes.js";
+import { type Backup, backupsIn } from "../../src/backup/backup-folder.js";
+import { restoreNoteIn } from "../../src/backup/restore-note.js";
 import { firstState } from "../../src/core/cluster-log/founding.js";
 import { putStateRecord } from "../../src/core/cluster-log/records.js";
+import { misfitOf, type RestoredBackup } from "../../src/core/membership/restored-backup.js";
 import { noteOf } from "../../src/core/replica/store-notes.js";
 import { changeLayout, type Layout } from "../../src/core/ring/layout.js";
 import { layoutSpecOf } from "../../src/core/ring/ring.js";
 import { firstTopology } from "../../src/core/ring/topology.js";
-import { ArchivedCluster } from "../backup/archive/archived-cluster.js";
+import { ArchivedCluster, QUIET } from "../backup/archive/archived-cluster.js";
 import { murmur, type Ran, temporaryFolder } from "./harness.js";
 
+const DAY_MS = 86_400_000;
 const HALF = /may have half a transaction/;
 const TOO_FEW = /fewer than half of their replicas: those of n2, n3/;
 
@@ -25,9 +29,11 @@ class Site {
   isAnswering = true;
   holdId = "a";
   awaited: string[] = [];
+  failures: string[] = [];
+  readonly ownFolders = this.stores.nodes.map(({ id }) => join(this.stores.folder, `of-${id}`));
   authorization: string | undefined;
 
-  static async start(context: TestContext, members = 3): Promise<Site> {
+  static async start(context: TestContext, members = 3, foundedMs = 0): Promise<Site> {
     const site = new Site();
     const { stores } = site;
     const nodes = await Promise.all(stores.nodes.map(({ id }) => site.serve(context, id)));
@@ -45,7 +51,7 @@ class Site {
         { settings: { ...defaults, isAgreed: name === "bank" }, placement: 0 },
       ]),
     );
-    const state = firstState(firstTopology(layout), buckets, new Map(), { by: "n1", atMs: 0 }, "n1");
+    const state = firstState(firstTopology(layout), buckets, new Map(), { by: "n1", atMs: foundedMs }, "n1");
     await stores.commit(putStateRecord({ state, bornStep: 1 }));
     return site;
   }
@@ -60,7 +66,14 @@ class Site {
     const server = createServer((request, response) => {
       if (!this.isAnswering) return void request.socket.destroy();
       this.authorization = request.headers.authorization;
-      const report = { live: true, id: this.holdId, failures: [], held: false, awaited: this.awaited };
+      const report = {
+        live: true,
+        ready: true,
+        id: this.holdId,
+        failures: this.failures,
+        held: false,
+        awaited: this.awaited,
+      };
       response.writeHead(200, { connection: "close" }).end(JSON.stringify(report));
     });
     await once(server.listen(0, "127.0.0.1"), "listening");
@@ -74,7 +87,7 @@ class Site {
   }
 
   backUp(...words: string[]): Promise<Ran> {
-    return murmur(["backup", this.stores.dir, ...words, "--config", this.stores.file]);
+    return this.run("backup", this.stores.dir, ...words);
   }
 
   /** Backs up one node after the other, each within the hold of the same place in `holdIds`. Returns the exit codes. */
@@ -88,11 +101,54 @@ class Site {
   }
 
   restore(...words: string[]): Promise<Ran> {
-    return murmur(["restore", this.stores.dir, ...words, "--data", temporaryFolder(), "--config", this.stores.file]);
+    return this.restoreFrom(this.stores.dir, ...words);
   }
 
   export(bucket: string, ...words: string[]): Promise<Ran> {
     return murmur(["export", bucket, "--from-backup", this.stores.dir, ...words]);
+  }
+
+  /** Backs up each node into its own folder, within the hold of the same place in `holdIds`. Returns the exit codes. */
+  async backUpApart(holdIds: string, ...words: string[]): Promise<unknown[]> {
+    const codes = [];
+    for (const [index, { id }] of this.stores.nodes.entries()) {
+      this.holdId = holdIds.charAt(index);
+      codes.push((await this.run("backup", this.ownFolders[index] as string, id, ...words)).code);
+    }
+    return codes;
+  }
+
+  restoreApart(index: number, ...words: string[]): Promise<Ran> {
+    return this.restoreFrom(this.ownFolders[index] as string, `n${index + 1}`, ...words);
+  }
+
+  restoreFrom(...words: string[]): Promise<Ran> {
+    return this.run("restore", ...words, "--data", temporaryFolder());
+  }
+
+  /** What the node will tell its peers after a restore from its own folder. */
+  async noteAfterRestore(index: number, ...words: string[]): Promise<RestoredBackup | undefined> {
+    const { code, stdout, stderr } = await this.restoreApart(index, "--json", ...words);
+    assert.equal(code, 0, stderr);
+    return restoreNoteIn(JSON.parse(stdout).nodes[0].data);
+  }
+
+  exportFrom(folders: readonly string[], bucket: string): Promise<Ran> {
+    return murmur(["export", ...folders.flatMap((folder) => ["--from-backup", folder]), bucket]);
+  }
+
+  run(...words: string[]): Promise<Ran> {
+    return murmur([...words, "--config", this.stores.file]);
+  }
+
+  /** The value of `murmur_backup_age_seconds` at n1, if that has just started. */
+  ageSeconds(ownBackupMs?: number): number | undefined {
+    let age: number | undefined;
+    const gauge = (_name: string, value: number) => {
+      age = value;
+    };
+    reportBackupAge(this.stores.nodes[0].dataDir, { ...QUIET.meter, gauge }, () => ownBackupMs)();
+    return age;
   }
 
   /** Takes from the manifests what 0.11.0 did not write. */
@@ -153,7 +209,7 @@ test("with --together a backup succeeds before the other hosts have copied, and 
   assert.match(stderr, /ended without a backup of n3.*the backup is kept/s);
 });
 
-test("hosts with directories of their own use different names, so that their backups can be copied together", async (context) => {
+test("hosts with directories of their own use different names, so that a mirror of them all loses none", async (context) => {
   const site = await Site.withTransactions(context);
   const { nodes, file, dir } = site.stores;
   context.mock.timers.enable({ apis: ["Date"], now: Date.now() });
@@ -171,15 +227,125 @@ test("a cluster without transactions needs no hold, but backups of half of the r
   site.isAnswering = false;
   await assertPasses(site.backUp("n1", "--together"));
   await assertRefused(site.export("users"), TOO_FEW);
-  await assertRefused(site.restore("n1"), TOO_FEW);
   await assertPasses(site.export("users", "--allow-inconsistent"), TOO_FEW);
-  site.isAnswering = true;
-  await assertPasses(site.restore("n1"), TOO_FEW);
-
   await assertPasses(site.backUp("n2"));
   await assertPasses(site.restore("n1", "n2"));
   await assertPasses(site.backUp("n3"));
   await assertPasses(site.export("users"));
+
+  const first = backupsIn(site.stores.dir)[0]?.time as string;
+  await assertRefused(site.restore("n1", "--at", first), TOO_FEW);
+  site.isAnswering = true;
+  await assertPasses(site.restore("n1", "--at", first), TOO_FEW);
+});
+
+test("backups with one name in the folders of three hosts are restored, exported and listed as they lie", async (context) => {
+  const site = await Site.start(context);
+  const { stores, ownFolders } = site;
+  await stores.put("ada", "Lovelace");
+  context.mock.timers.enable({ apis: ["Date"], now: Date.now() });
+  assert.deepEqual(await site.backUpApart(""), [0, 0, 0]);
+  assert.equal(new Set(ownFolders.map((folder) => backupsIn(folder)[0]?.time)).size, 1);
+  await site.stop();
+
+  for (const index of ownFolders.keys()) await assertPasses(site.restoreApart(index));
+  await assertPasses(site.restoreFrom(...ownFolders));
+  await assertPasses(site.restoreFrom(...ownFolders, ...ownFolders, "n2"));
+  const { stdout, stderr } = await site.exportFrom(ownFolders, "users");
+  assert.match(stdout, /Lovelace/, stderr);
+  const listed = JSON.parse((await site.run("backup", ...ownFolders, "n1", "n3", "--list", "--json")).stdout);
+  const nodesOf = ({ nodes }: Backup) => nodes;
+  const stored = ownFolders.flatMap((folder) => backupsIn(folder)).map(nodesOf);
+  assert.deepEqual(listed.backups.map(nodesOf), stored.toSpliced(1, 1));
+
+  const alone = await site.exportFrom(ownFolders.slice(0, 1), "users");
+  assert.match(alone.stderr, /name the folder of each host/);
+  const mistyped = await site.restoreFrom(...ownFolders, "./of-n4");
+  assert.deepEqual([mistyped.code, /of-n4 has no backup/.test(mistyped.stderr)], [1, true]);
+});
+
+test("the folders of different clusters are not read together", async (context) => {
+  const site = await Site.start(context);
+  await site.backUpApart("");
+  await site.stop();
+  const twin = await Site.start(context, 3, 1000);
+  await twin.backUpApart("");
+  const mixed = [...site.ownFolders.slice(0, 2), twin.ownFolders[2] as string];
+  await assertRefused(site.restoreFrom(...mixed), /different clusters with the same name/);
+  await assertRefused(site.exportFrom(mixed, "users"), /different clusters with the same name/);
+
+  const other = temporaryFolder();
+  writeFileSync(twin.stores.file, readFileSync(twin.stores.file, "utf8").replace("shop", "mall"));
+  await twin.run("backup", other);
+  assert.match((await site.exportFrom([...site.ownFolders, other], "users")).stderr, /name the folders of one cluster/);
+});
+
+test("a host restores its own backup only if that can be of one moment with the others", async (context) => {
+  const site = await Site.withTransactions(context);
+  context.mock.timers.enable({ apis: ["Date"], now: Date.now() });
+  const night = async (holdIds: string, ...words: string[]) => {
+    context.mock.timers.tick(DAY_MS);
+    site.isAnswering = true;
+    const codes = await site.backUpApart(holdIds, ...words);
+    site.isAnswering = false;
+    return codes;
+  };
+  assert.deepEqual(await night("aaa", "--together"), [0, 0, 0]);
+  const good = backupsIn(site.ownFolders[0] as string)[0]?.time as string;
+  const advice = new RegExp(`--at ${good} takes the last complete backup, and the other hosts`);
+  await assertPasses(site.restoreFrom(...site.ownFolders));
+  assert.equal(misfitOf(await site.noteAfterRestore(0), await site.noteAfterRestore(1)), undefined);
+
+  assert.deepEqual(await night("bcd"), [1, 1, 1]);
+  await assertRefused(site.restoreApart(0), /no hold in common with n2, n3/);
+  await assertRefused(site.restoreFrom(...site.ownFolders), /no hold in common/);
+  await assertRefused(site.exportFrom(site.ownFolders, "bank"), /no hold in common/);
+  site.awaited = ["n3"];
+  await night("eee", "--together");
+  await assertRefused(site.restoreApart(0), /no hold in common with n3/);
+  site.awaited = [];
+  site.failures = ["n3 is down"];
+  await night("fff", "--together");
+  await assertRefused(site.restoreApart(0), /had no hold \(n3 is down\)/);
+  await assertRefused(site.restoreApart(0), advice);
+
+  site.failures = [];
+  await night("ggg", "--together");
+  const early = await site.noteAfterRestore(0, "--at", good);
+  assert.match(JSON.stringify(misfitOf(early, await site.noteAfterRestore(1))), /hold a.*hold g/);
+  assert.equal(await site.noteAfterRestore(0, "--allow-inconsistent"), undefined);
+  site.isAnswering = true;
+  assert.equal(await site.noteAfterRestore(0), undefined, "the other nodes are ready");
+});
+
+test("a host restores its backup of a stopped cluster, but not that of its stopped node", async (context) => {
+  const site = await Site.withTransactions(context);
+  await site.stores.nodes[0].stop();
+  site.failures = ["n1 is down"];
+  await site.backUpApart("");
+  await site.stop();
+  await assertRefused(site.restoreApart(0), HALF);
+
+  assert.deepEqual(await site.backUpApart(""), [0, 0, 0]);
+  const [one, other] = [await site.noteAfterRestore(0), await site.noteAfterRestore(2)];
+  assert.deepEqual([one?.hasHadTransactions, misfitOf(one, other)], [true, undefined]);
+});
+
+test("only a backup that has succeeded counts for the age", async (context) => {
+  const site = await Site.withTransactions(context);
+  context.mock.timers.enable({ apis: ["Date"], now: Date.now() });
+  const ageNextDay = async (failures: string[]) => {
+    site.failures = failures;
+    await site.backUp();
+    context.mock.timers.tick(DAY_MS);
+    return (1000 * (site.ageSeconds() as number)) / DAY_MS;
+  };
+  const down = ["n3 is down"];
+  assert.deepEqual([await ageNextDay(down), await ageNextDay(down), await ageNextDay(down)], [1, 2, 3]);
+  assert.equal(site.ageSeconds(Date.now()), site.ageSeconds(), "the node's own backups hide no failing timer");
+  assert.equal(site.ageSeconds(Date.now() - 5 * DAY_MS), (5 * DAY_MS) / 1000, "an attempt never lowers the age");
+  assert.equal(await ageNextDay([]), 1);
+  assert.deepEqual([await ageNextDay(down), await ageNextDay(down), await ageNextDay(down)], [2, 3, 4]);
 });
 
 test("the backups of a stopped cluster fit together, unless a node has run between them", async (context) => {

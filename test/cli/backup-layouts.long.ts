@@ -147,8 +147,7 @@ test("a member on this machine that the file lacks fails the backup", async () =
   machine.store({ n1: three, n2: three });
   assert.match(await machine.run("backup"), /^0 .*n3 is a member.*on its host too/s);
   machine.writeFile(3);
-  assert.match(await machine.run("restore n1 n2 --replace"), /^1 .*of these members: n3.*--allow-inconsistent/s);
-  assert.match(await machine.run("restore n1 n2 --replace --allow-inconsistent"), /^0 /);
+  assert.match(await machine.run("restore n1 n2 --replace"), /^0 .*of these members: n3.*their own folders/s);
   machine.writeFile(2);
   machine.store({ n3: three });
   assert.match(await machine.run("backup"), /^1 .*n3 is a member, but has no line/s);

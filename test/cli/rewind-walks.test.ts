@@ -37,7 +37,7 @@ async function afterMistake(context: TestContext, meanwhile: (cluster: ArchivedC
 }
 
 async function open(context: TestContext, { dir }: ArchivedCluster, options: Partial<RewindOptions>, undone?: Past) {
-  const past = await Past.open("users", { fromBackup: dir, asOf: timeAt(30), undo: true, ...options }, undone);
+  const past = await Past.open("users", { fromBackup: [dir], asOf: timeAt(30), undo: true, ...options }, undone);
   context.after(past.close);
   return past;
 }
@@ -86,7 +86,7 @@ for (const [name, meanwhile, visited] of CASES) {
     assert.deepEqual(await namesOf(mistakes), ["added", "damaged"]);
     assert.deepEqual(spared.sort(), ["calm 1", "late 1"]);
 
-    const end = await backupSource("users", cluster.dir, { asOf: timeAt(80), isQuiet: true });
+    const end = await backupSource("users", [cluster.dir], { asOf: timeAt(80), isQuiet: true });
     context.after(() => end.close());
     const changed = await changedTokens(past.source, end, async () => {});
     assert.deepEqual(changed, typeof visited === "string" ? visited : new Set(visited.map(tokenOfKey)));

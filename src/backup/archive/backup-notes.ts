@@ -14,6 +14,8 @@ export interface BackupNote {
   readonly folder: string;
   readonly endedMs: number;
   readonly mark: Mark | undefined;
+  /** The command has failed, so the backup does not count for the age. The archive may still build on it. */
+  readonly hasFailed?: boolean;
 }
 
 const NOTES = "backups.json";
@@ -29,7 +31,9 @@ export function backupNotesIn(dataDir: string): BackupNote[] {
 
 export function noteBackup(dataDir: string, note: BackupNote, keepMs: number): void {
   const draft = join(dataDir, `${NOTES}.new`);
-  writeFileSync(draft, JSON.stringify(neededSince([...backupNotesIn(dataDir), note], note.endedMs - keepMs)));
+  const notes = [...backupNotesIn(dataDir), note];
+  const kept = new Set([noteForAge(notes), ...neededSince(notes, note.endedMs - keepMs)]);
+  writeFileSync(draft, JSON.stringify(notes.filter((each) => kept.has(each))));
   // The backup may run as root, and the node as another user.
   chmodSync(draft, 0o644);
   syncFile(draft);
@@ -45,11 +49,21 @@ export function neededSince(notes: readonly BackupNote[], sinceMs: number): Back
   return [...earlier.filter((note) => folders.has(note.folder) && isLastOfFolder(note)), ...later];
 }
 
-/** The node's own backups count only where `murmur backup` has never run, so that they hide no timer that has stopped. */
+/** The last backup that has succeeded, or else the first attempt. */
+function noteForAge(notes: readonly BackupNote[]): BackupNote | undefined {
+  return notes.findLast(({ hasFailed }) => !hasFailed) ?? notes[0];
+}
+
+/**
+ * The node's own backups, and its start, count only until `murmur backup` first runs. So they hide no timer that has
+ * stopped, and none that has never succeeded.
+ */
 export function reportBackupAge(dataDir: string, meter: Meter, ownBackupMs: () => number | undefined): Cancel {
   const startedMs = Date.now();
   const report = () => {
-    const sinceMs = backupNotesIn(dataDir).at(-1)?.endedMs ?? ownBackupMs() ?? startedMs;
+    const note = noteForAge(backupNotesIn(dataDir));
+    const hasSucceeded = note !== undefined && !note.hasFailed;
+    const sinceMs = hasSucceeded ? note.endedMs : Math.min(ownBackupMs() ?? startedMs, note?.endedMs ?? Date.now());
     meter.gauge("murmur_backup_age_seconds", Math.round((Date.now() - sinceMs) / 1000));
   };
   report();

@@ -22,6 +22,7 @@ import {
 import { type ArchiveFile, exists, filesSince, type Mark, namesIn, type Runs } from "./files.js";
 
 export interface Series {
+  /** Where several folders are read as one, this is no path, and each backup has the paths of its files. */
   readonly dir: string;
   /** The oldest comes first. */
   readonly backups: readonly Backup[];

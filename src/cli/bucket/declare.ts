@@ -7,6 +7,7 @@ import {
   ARCHIVE,
   AS_OF,
   declare,
+  FROM_BACKUP,
   type OnExit,
   PRIORITY,
   SOURCE,
@@ -86,13 +87,13 @@ function addRewind(bucket: Command, onExit: OnExit): void {
     ],
   )
     .argument("<name>")
-    .option(
-      "--from-backup <dir>",
-      "a directory of murmur backup, with the backups of all hosts; --as-of does not need it",
-    )
+    .addOption(FROM_BACKUP("a directory of murmur backup, which --as-of does not need"))
     .option("--at <time>", "use the last backup up to this time in UTC (default: the newest)")
     .addOption(AS_OF())
-    .option("--until <time>", "undo only the changes between --as-of and this time, and leave what was written since")
+    .option(
+      "--until <time>",
+      "undo only the changes between --as-of and this time, which is rounded up to ten seconds, and leave what was written since",
+    )
     .addOption(
       new Option(
         "--revert <from/until>",

@@ -4,7 +4,8 @@
  */
 import { existsSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
-import { type Backup, backupsIn, isUpTo, type NodeBackup } from "../../backup/backup-folder.js";
+import type { Series } from "../../backup/archive/series.js";
+import { type Backup, isUpTo, type NodeBackup } from "../../backup/backup-folder.js";
 import type { BackedUpBucket } from "../../backup/merged-backup/bucket.js";
 import type { Coverage } from "../../backup/merged-backup/coverage.js";
 import { OpenPart } from "../../backup/merged-backup/part.js";
@@ -13,24 +14,30 @@ import { commandLine, counted, grouped, say, shellWord } from "../output/termina
 import { partitionsText, restoredMembers } from "../stores/backup-fit.js";
 import { halfTransactionRisk } from "../stores/half-transactions.js";
 import { type InconsistentOptions, refuseInconsistent, tooFewReplicasText } from "../stores/inconsistent.js";
+import { backupsInFolders, otherClustersIn } from "../stores/named-folders.js";
+
+export const MORE_BACKUPS =
+  "name the folder of each host with a --from-backup of its own, or choose another time with --at";
 
 /** The most groups of replicas that a message lists. */
 const GROUPS_NAMED_MAX = 10;
 
-/** The backups up to `at`, of which there is at least one. */
-export function backupsUpTo(dir: string, at: string | undefined): Backup[] {
-  if (existsSync(join(dir, "backup.json"))) {
-    const words = `--from-backup ${shellWord(dirname(resolve(dir)))} --at ${shellWord(basename(resolve(dir)))}`;
-    throw usage(`${dir} is one backup, which may need the earlier ones beside it: write ${words}`);
+/** The backups up to `at`, of which there is at least one. It is undefined if no folder is named. */
+export function backupsUpTo(dirs: readonly string[], at: string | undefined): Series | undefined {
+  const single = dirs.find((dir) => existsSync(join(dir, "backup.json")));
+  if (single !== undefined) {
+    const words = `--from-backup ${shellWord(dirname(resolve(single)))} --at ${shellWord(basename(resolve(single)))}`;
+    throw usage(`${single} is one backup, which may need the earlier ones beside it: write ${words}`);
   }
-  const all = backupsIn(dir);
-  const backups = all.filter((backup) => isUpTo(backup, at));
-  if (backups.length > 0) return backups;
+  const all = backupsInFolders(dirs);
+  if (all === undefined) return undefined;
+  const backups = all.backups.filter((backup) => isUpTo(backup, at));
+  if (backups.length > 0) return { ...all, backups };
   const rest =
-    all.length === 0
+    all.backups.length === 0
       ? ": name the folder that murmur backup has written"
-      : ` until ${at}: ${commandLine("backup", [dir], { list: true })} shows them all`;
-  throw failure(`${dir} has no backup${rest}`);
+      : ` until ${at}: ${commandLine("backup", dirs, { list: true })} shows them all`;
+  throw failure(`${all.dir} has no backup${rest}`);
 }
 
 /**
@@ -122,11 +129,11 @@ export function checkConsistency(
   const risk = hasTransactions ? halfTransactionRisk(parts, backups, restoredMembers(parts)) : undefined;
 
   const reasons = [
+    ...otherClustersIn(parts, backups),
     ...(lacking.size === 0 ? [] : [tooFewReplicasText(lacking)]),
     ...(risk === undefined ? [] : [`the export may have half a transaction: ${risk}`]),
   ];
-  const remedy = "copy the backups of all hosts into the folder, or choose another backup with --at";
-  refuseInconsistent(reasons, () => remedy, options);
+  refuseInconsistent(reasons, () => MORE_BACKUPS, options);
 }
 
 /**

@@ -8,6 +8,7 @@ import {
   AS_OF,
   CONFIG,
   declare,
+  FROM_BACKUP,
   NODE,
   type OnExit,
   PRIORITY,
@@ -49,11 +50,7 @@ export function addExportCommand(program: Command, onExit: OnExit): void {
     )
     .option("--resume", "continue where an earlier run with the same --output ended")
     .option("--after <next>", "for stdout: continue after the position that an earlier run has printed")
-    .addOption(
-      new Option("--from-backup <dir>", "read a directory of murmur backup instead of the cluster").conflicts(
-        "consistency",
-      ),
-    )
+    .addOption(FROM_BACKUP("read a directory of murmur backup instead of the cluster").conflicts("consistency"))
     .option("--at <time>", "with --from-backup: use the last backup up to this time in UTC (default: the newest)")
     .addOption(AS_OF())
     .addOption(ARCHIVE())

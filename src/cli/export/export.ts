@@ -24,7 +24,7 @@ interface ExportOptions extends ClusterOptions, AsOfOptions {
   readonly resume?: boolean;
   readonly after?: string;
   readonly consistency?: string;
-  readonly fromBackup?: string;
+  readonly fromBackup?: readonly string[];
   readonly fromShelf?: boolean;
   readonly at?: string;
   readonly key?: string;
@@ -73,7 +73,7 @@ async function sourceOf(bucket: string, options: ExportOptions): Promise<ExportS
   const { fromBackup, fromShelf } = options;
   if (fromShelf) return (await import("./from-shelf.js")).shelfSource(bucket, options);
   if ((fromBackup ?? options.asOf) === undefined) return clusterSource(bucket, options);
-  return (await import("./from-backup.js")).backupSource(bucket, fromBackup, options);
+  return (await import("./from-backup.js")).backupSource(bucket, fromBackup ?? [], options);
 }
 
 async function exportFrom(

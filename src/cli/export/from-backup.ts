@@ -41,7 +41,7 @@ import { withRemedy } from "../stores/backup.js";
 import { partitionsText, timeOf } from "../stores/backup-fit.js";
 import { type InconsistentOptions, refuseInconsistent } from "../stores/inconsistent.js";
 import { openPointInTime, type PointInTime } from "../stores/point-in-time.js";
-import { backupsUpTo, checkConsistency, checkCoverage, openParts, timesOf } from "./backup-choice.js";
+import { backupsUpTo, checkConsistency, checkCoverage, MORE_BACKUPS, openParts, timesOf } from "./backup-choice.js";
 import type { Write } from "./exported.js";
 import { sayBucketCommands, sayDroppedStamps, sayTableCommands, sayUnknownSettings } from "./settings-commands.js";
 import type { ExportSource, PageEnd } from "./source.js";
@@ -73,13 +73,13 @@ const PAGE_BYTES = 256 * 1024;
 const PAGE_MS = 200;
 const KEYS_NAMED_MAX = 5;
 
-/** With `--as-of`, the nodes' own backups are used beside those in the folder `given`, or without one. */
 /** The backup knows nothing of the bucket that is asked for. */
 export class NoSuchBucket extends CommandFailure {}
 
+/** With `--as-of`, the nodes' own backups are used beside those in the folders `dirs`, or without any. */
 export async function backupSource(
   name: string,
-  given: string | undefined,
+  dirs: readonly string[],
   options: BackupOptions,
 ): Promise<BackupSource> {
   const { at, force = false, output } = options;
@@ -87,12 +87,11 @@ export async function backupSource(
   if (output !== undefined && existsSync(join(dirname(output), "backup.json"))) {
     throw usage(`--output: ${output} lies inside a backup, which must not change; name another folder`);
   }
-  const stored = given === undefined ? [] : withRemedy(given, () => backupsUpTo(given, until));
-  const named = given === undefined ? undefined : { dir: given, backups: stored };
+  const named = backupsUpTo(dirs, until);
   const point = await openPointInTime(named, { ...options, bucket: name });
-  const dir = given ?? point?.clusterFolder;
+  const dir = named?.dir ?? point?.clusterFolder;
   if (dir === undefined) throw usage("name a folder of backups with --from-backup, or a time with --as-of");
-  const backups = point?.backups ?? stored;
+  const backups = point?.backups ?? named?.backups ?? [];
   const parts = openParts(dir, backups);
   try {
     return withRemedy(
@@ -116,9 +115,7 @@ function warnOfLoss(sentence: string): void {
 }
 
 function refuseLoss(sentence: string): never {
-  const remedy =
-    "copy the backups of all hosts into the folder, or choose another time with --at; export --force writes what is there";
-  throw failure(`${sentence}\n${remedy}`);
+  throw failure(`${sentence}\n${MORE_BACKUPS}; export --force writes what is there`);
 }
 
 export class BackupSource implements ExportSource {
@@ -336,9 +333,7 @@ export class BackupSource implements ExportSource {
     const reason =
       `${this.name} has ${records} that may have been deleted before the backup, such as ${[...keys].map(shown).join(", ")}: ` +
       `only stale stores have them (${[...nodes].sort().join(", ")}), and too few ready replicas were backed up to decide`;
-    const remedy = this.point
-      ? "choose a time at which more nodes were ready with --as-of"
-      : "copy recent backups of all hosts into the folder, or choose another time with --at";
+    const remedy = this.point ? "choose a time at which more nodes were ready with --as-of" : MORE_BACKUPS;
     refuseInconsistent([reason], () => remedy, this.options);
   }
 

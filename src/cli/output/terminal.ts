@@ -162,14 +162,17 @@ export function shellWord(word: string): string {
   return process.platform === "win32" && !invocation().isInShell ? windowsWord(word) : posixWord(word);
 }
 
-/** The options of a printed command. One that is undefined or false is left out, and one that is true has no value. */
-export type WordedOptions = Readonly<Record<string, string | boolean | undefined>>;
+/**
+ * The options of a printed command. One that is undefined or false is left out, one that is true has no value, and one
+ * with a list is repeated.
+ */
+export type WordedOptions = Readonly<Record<string, string | readonly string[] | boolean | undefined>>;
 
 /** A `murmur` command to copy into a shell. `--` stands before the arguments if one of them begins with a dash. */
 export function commandLine(name: string, words: readonly string[], options: WordedOptions): string {
   const quotedOptions = Object.entries(options).flatMap(([option, value]) => {
     if (value === undefined || value === false) return [];
-    return value === true ? [`--${option}`] : [`--${option}`, shellWord(value)];
+    return value === true ? [`--${option}`] : [value].flat().flatMap((each) => [`--${option}`, shellWord(each)]);
   });
   const quotedWords = words.map(shellWord);
   const isDashed = words.some((word) => word.startsWith("-"));

@@ -10,7 +10,7 @@ import type { InconsistentOptions } from "../stores/inconsistent.js";
 
 /** The options that choose what the bucket goes back to. */
 export interface PastOptions extends AsOfOptions, InconsistentOptions {
-  readonly fromBackup?: string | undefined;
+  readonly fromBackup?: readonly string[] | undefined;
   readonly at?: string | undefined;
   readonly until?: string | undefined;
   readonly revert?: string | undefined;

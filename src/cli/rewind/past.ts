@@ -56,7 +56,7 @@ export class Past implements Disposable {
       const folded = lent.find((source) => source.asOf === asOf);
       if (folded !== undefined) return void sources.push(folded);
 
-      const { fromBackup, archive, at, force = false, allowInconsistent, config } = options;
+      const { fromBackup = [], archive, at, force = false, allowInconsistent, config } = options;
       const own = { asOf, archive: asOf && archive, source: options.source, isQuiet: isQuiet || sources.length > 0 };
       sources.push(
         await backupSource(name, fromBackup, {
@@ -184,7 +184,7 @@ export class Past implements Disposable {
 }
 
 export function latestCutMs(bucket: string, options: RewindOptions): number {
-  return lastArrivedCutMs(options.fromBackup, bucket, options);
+  return lastArrivedCutMs(options.fromBackup ?? [], bucket, options);
 }
 
 /** An agreed bucket has the contents of registers, so the period may contain a conversion. */
@@ -193,9 +193,14 @@ function storedKindOf({ type }: BackupSource): string {
 }
 
 function untilOf({ until }: RewindOptions): number | "latest" | undefined {
-  const cutMs = until === undefined ? undefined : cutNamed(until, { option: "--until", roundsUp: true });
-  if (typeof cutMs !== "number" || cutMs <= Date.now() + ARCHIVE_WAIT_MS) return cutMs;
-  throw usage(`--until: ${instantText(cutMs)} lies in the future; check the time and its zone`);
+  if (until === undefined) return undefined;
+  const nowMs = Date.now();
+  const cutMs = cutNamed(until, { option: "--until", roundsUp: true, nowMs });
+  if (cutMs === "latest") return cutMs;
+  const end = instantText(cutMs);
+  if (cutMs > nowMs + ARCHIVE_WAIT_MS) throw usage(`--until: ${end} lies in the future; check the time and its zone`);
+  if (cutMs !== cutNamed(until, { nowMs })) say(`--until is rounded up to ${end}`);
+  return cutMs;
 }
 
 /** The end of a mistake is rounded up, so the archive may not have it yet. */

@@ -8,11 +8,13 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterStatus } from "../../api/reports/reports.js";
-import { backupAt, backupsIn, msOfTime } from "../../backup/backup-folder.js";
+import type { Series } from "../../backup/archive/series.js";
+import { backupAt, msOfTime } from "../../backup/backup-folder.js";
 import { CommandFailure, failure } from "../exit.js";
 import { commandLine, say } from "../output/terminal.js";
 import { clusterFolderOf } from "../stores/archive-folder.js";
 import { instantText } from "../stores/as-of.js";
+import { backupsInFolders } from "../stores/named-folders.js";
 import { type PastOptions, type RewindOptions, rewindCommand } from "./options.js";
 import { ARCHIVE_WAIT_MS, latestCutMs, Past, POLL_MS } from "./past.js";
 
@@ -41,8 +43,8 @@ export class Undo {
     const named = { ...others, fromBackup, archive, source };
     const isOfOriginal = !this.isWrittenByCluster(named) && this.isWrittenByCluster(others);
     this.inherited = past.otherCluster(status) === undefined && !isOfOriginal ? named : others;
-    const dir = this.backupFolder;
-    this.fresh = dir === undefined ? undefined : freshBackup(dir, status, past.timeMs);
+    const series = backupsInFolders(this.backupFolders);
+    this.fresh = series && freshBackup(series, status, past.timeMs);
   }
 
   /** Refuses before the question if there is nothing to try. */
@@ -67,8 +69,8 @@ export class Undo {
   }
 
   /** A backup cannot undo a rewind with `--until`, because it would take back the later writes too. */
-  private get backupFolder(): string | undefined {
-    return this.past.isLimited ? undefined : this.inherited.fromBackup;
+  private get backupFolders(): readonly string[] {
+    return this.past.isLimited ? [] : (this.inherited.fromBackup ?? []);
   }
 
   private async *candidates(): AsyncGenerator<RewindOptions> {
@@ -119,13 +121,13 @@ export class Undo {
     const { self, archive } = this.status;
     // A node has no run during a gap of its archive.
     if (archive?.run === undefined) return true;
-    const { fromBackup: dir } = options;
-    const folder = clusterFolderOf(dir === undefined ? undefined : { dir, backups: backupsIn(dir) }, options);
+    const folder = clusterFolderOf(backupsInFolders(options.fromBackup), options);
     return folder !== undefined && existsSync(join(folder, self, archive.run));
   }
 
   private refuse(reason?: string): never {
-    const dir = this.backupFolder;
+    const dirs = this.backupFolders;
+    const dir = dirs.length > 1 ? "FOLDER_OF_THE_HOST" : dirs[0];
     const lack = dir === undefined ? "this cluster has no archive that could" : "no fresh backup could";
     const cause =
       reason === undefined ? `${lack} undo the rewind ${NO_UNDO}` : `the undo would fail ${NO_UNDO}: ${reason}`;
@@ -140,8 +142,7 @@ export class Undo {
 }
 
 /** The options that choose a backup which all running members have made a moment ago, and after the time `pastMs`. */
-function freshBackup(dir: string, { cluster, nodes }: ClusterStatus, pastMs: number): PastOptions | undefined {
-  const backups = backupsIn(dir);
+function freshBackup({ backups }: Series, { cluster, nodes }: ClusterStatus, pastMs: number): PastOptions | undefined {
   const sinceMs = Math.max(pastMs, Date.now() - FRESH_MS);
   const newest = nodes.filter(({ state }) => state === "up").map(({ node }) => backupAt(backups, node, undefined));
   const isFresh = newest.every((backup) => backup?.cluster === cluster && msOfTime(backup.time) > sinceMs);

@@ -3,12 +3,12 @@
  */
 
 import type { Reach, RestorablePeriod } from "../../backup/archive/reach.js";
-import { backupsIn } from "../../backup/backup-folder.js";
 import { ARCHIVE_STEP_MS, lastCutMs } from "../../core/config/archive.js";
 import { parseDurationMs } from "../../util/text.js";
 import { parseTimeMs } from "../../util/times.js";
 import { usage } from "../exit.js";
 import { type ArchiveOptions, clusterFolderOf, reachIn } from "./archive-folder.js";
+import { backupsInFolders } from "./named-folders.js";
 
 export interface AsOfOptions extends ArchiveOptions {
   readonly asOf?: string | undefined;
@@ -54,19 +54,19 @@ export function restorablePeriods(
   dir: string | undefined,
   options: AsOfOptions & { readonly bucket?: string } = {},
 ): RestorablePeriod[] {
-  return reachBeside(dir, options)?.periods(options.bucket) ?? [];
+  return reachBeside(dir === undefined ? [] : [dir], options)?.periods(options.bucket) ?? [];
 }
 
 /** The last cut that has arrived in the archive, or 0. One that forks block counts, because waiting does not mend it. */
-export function lastArrivedCutMs(dir: string | undefined, bucket: string, options: AsOfOptions): number {
-  const reach = reachBeside(dir, options);
+export function lastArrivedCutMs(dirs: readonly string[], bucket: string, options: AsOfOptions): number {
+  const reach = reachBeside(dirs, options);
   if (reach === undefined) return 0;
   const lastMs = reach.periods(bucket).at(-1)?.toMs ?? 0;
   return Math.max(lastMs, ...reach.forksBeyond(lastMs).map(({ later }) => later.toMs));
 }
 
-function reachBeside(dir: string | undefined, options: AsOfOptions): Reach | undefined {
-  const named = dir === undefined ? undefined : { dir, backups: backupsIn(dir) };
+function reachBeside(dirs: readonly string[], options: AsOfOptions): Reach | undefined {
+  const named = backupsInFolders(dirs);
   const folder = clusterFolderOf(named, options);
   return folder === undefined ? undefined : reachIn(folder, named, options);
 }

@@ -29,6 +29,11 @@ export function nodesIn(backups: readonly Backup[]): string[] {
   return [...new Set(backups.flatMap(({ nodes }) => Object.keys(nodes)))];
 }
 
+/** The backup among these from which a part was read. */
+export function backupOfPart(backups: readonly Backup[], { node, time }: Part): Backup {
+  return backups.findLast((backup) => backup.time === time && backup.nodes[node] !== undefined) as Backup;
+}
+
 /** The newest part of each node up to `at`, if it has one. A part that cannot be read is named, and left out. */
 export function partsAt(dir: string, backups: readonly Backup[], nodes: readonly string[], at?: string): Part[] {
   return nodes.flatMap((node) => {

@@ -50,6 +50,7 @@ export interface TakenHold {
 
 type Ask = (method: "PUT" | "DELETE", query?: ClusterRequest["query"]) => Promise<HoldReport>;
 
+const BROKEN = "the hold ran out (backupHoldMsMax), a node restarted or was down, or the members changed";
 const POLL_MS = 100;
 /** How much longer the command waits for a node than that node waits for the others. */
 const MARGIN_MS = 1000;
@@ -65,15 +66,13 @@ export async function openWithinHold(here: StoresHere, snapshots: Snapshots, opt
   await snapshots.open();
   // A request without a response may have taken the hold too.
   const after = await ask("DELETE", { opened: here.nodes.join(",") });
-  const late = options.together ? await awaitOtherHosts(ask, after, here.config) : undefined;
-  return { record: recordOf(before, after), late };
-}
-
-function recordOf(before: HoldReport, after: HoldReport): HoldRecord {
   const failures = before.failures.length > 0 ? before.failures : after.failures;
-  if (failures.length > 0) return { id: null, reason: failures.join(", ") };
-  if (before.id === after.id) return { id: after.id };
-  return { id: null, reason: "the hold ran out (backupHoldMsMax), a node restarted, or the members changed" };
+  if (failures.length > 0) return { record: { id: null, reason: failures.join(", ") } };
+
+  const late = options.together ? await awaitOtherHosts(ask, after, here.config) : undefined;
+  if (before.id !== after.id) return { record: { id: null, reason: BROKEN }, late };
+  const without = late ?? here.config.nodes.map(({ id }) => id).filter((id) => !here.nodes.includes(id));
+  return { record: { id: after.id, ...(without.length > 0 && { without }) }, late };
 }
 
 function needsHold(store: string): boolean {
@@ -132,7 +131,8 @@ async function awaitOtherHosts(ask: Ask, first: HoldReport, { limits }: ClusterC
   }
   if (report.awaited.length > 0) {
     const remedy = "start the command on all hosts at the same time, or raise backupHoldMsMax";
-    say(`warning: the hold has ended without a backup of ${report.awaited.join(", ")}: ${remedy}`);
+    const ended = `the hold has ended without a backup of ${report.awaited.join(", ")}`;
+    say(`warning: ${ended}: ${report.failures.join(", ") || remedy}`);
   }
   return report.awaited;
 }

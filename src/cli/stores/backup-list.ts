@@ -1,21 +1,21 @@
 /**
- * `murmur backup --list`: shows the backups in a folder, the nodes' own backups, the archive's leftovers, and the
+ * `murmur backup --list`: shows the backups in some folders, the nodes' own backups, the archive's leftovers, and the
  * periods that can be restored.
  */
 
 import { incompleteBackupsIn, type RestorablePeriod } from "../../backup/archive/reach.js";
-import { type Backup, backupsIn } from "../../backup/backup-folder.js";
+import type { Backup } from "../../backup/backup-folder.js";
 import { EXIT, type ExitCode, usage } from "../exit.js";
 import { print, printJson, say, sayFailure } from "../output/terminal.js";
 import { clusterFolderOf, reachIn } from "./archive-folder.js";
-import { type BackupOptions, backupsTable, folderAndNodes, reported, withRemedy } from "./backup.js";
+import { type BackupOptions, backupsTable, reported, withRemedy } from "./backup.js";
 import { type Leftover, leftoversIn } from "./leftovers.js";
+import { backupsInFolders, foldersAndNodes } from "./named-folders.js";
 import { forksText, NOT_READ, periodsTable, reportedFork, reportedPeriod } from "./time-advice.js";
 
-// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
-export function listBackups(first: string | undefined, words: readonly string[], options: BackupOptions): ExitCode {
-  const [dir, ids] = folderAndNodes(first, words, options);
-  const named = dir === undefined ? undefined : { dir, backups: withRemedy(dir, () => backupsIn(dir)) };
+export function listBackups(words: readonly string[], options: BackupOptions): ExitCode {
+  const [dirs, ids] = foldersAndNodes(words, { mayBeLeftOut: true }, options);
+  const named = backupsInFolders(dirs);
   const folder = withRemedy(options.archive ?? "", () => clusterFolderOf(named, options));
   if (named === undefined && folder === undefined)
     throw usage(
@@ -45,7 +45,7 @@ export function listBackups(first: string | undefined, words: readonly string[],
     printJson({ ...lists, broken: broken.map(({ reason }) => reason) });
   } else {
     const sections = sectionsOf(backups, own, leftovers, periods);
-    if (sections.length === 0) say(`there is no backup in ${dir ?? folder}`);
+    if (sections.length === 0) say(`there is no backup in ${named?.dir ?? folder}`);
     else print(sections.join("\n\n"));
     if (periods.length > 0) say(NOT_READ);
     else if (sections.length > 0 && reach !== undefined && broken.length + forks.length === 0)

@@ -7,13 +7,14 @@ import { isUtf8 } from "node:buffer";
 import { existsSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { noteBackup } from "../../backup/archive/backup-notes.js";
+import { type BackupNote, noteBackup } from "../../backup/archive/backup-notes.js";
 import type { CopyCounts } from "../../backup/backup-entries.js";
-import { type Backup, BackupError, backedUpFile, backupsIn, NewBackup } from "../../backup/backup-folder.js";
+import { type Backup, BackupError, backedUpFile, NewBackup } from "../../backup/backup-folder.js";
 import { backupFormatOf, missingRecordsOf, type Part, readPart } from "../../backup/backup-parts.js";
 import { type JobResult, Snapshots } from "../../backup/backup-threads.js";
-import { type StoppedPeriod, stoppedPeriodOf } from "../../backup/stopped-period.js";
+import { stoppedPeriodOf } from "../../backup/stopped-period.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
+import type { StoppedPeriod } from "../../core/membership/restored-backup.js";
 import { publicNameOf } from "../../core/ring/generations.js";
 import { errorCode } from "../../machine/storage/errors.js";
 import { checkNodeIds, timeoutMsIn } from "../arguments.js";
@@ -81,17 +82,6 @@ export async function backup(
   const done = withRemedy(dir, () =>
     fresh.finish(backupFormatOf(ownParts), hold.record, backedUpFile(config), config.archive?.folder),
   );
-  for (const [node, { mark }] of Object.entries(done.nodes)) {
-    try {
-      noteBackup(
-        dirname(storeOf(node)),
-        { folder: resolve(dir), endedMs: Date.now(), mark },
-        config.archive?.keepMs ?? 0,
-      );
-    } catch (error) {
-      say(`warning: the metrics and the archive of ${node} will not know of this backup: ${(error as Error).message}`);
-    }
-  }
   // A restore would take the newest part of each node, so those of members on other hosts count too.
   const members = restoredMembers(ownParts);
   const others = members.filter((node) => done.nodes[node] === undefined);
@@ -115,6 +105,7 @@ export async function backup(
     sayFailure(`the backup is kept, but a restore may have half a transaction: ${risk}\n${HOLD_REMEDY}`);
     isComplete = false;
   }
+  tellNodes(done, { folder: resolve(dir), hasFailed: !isComplete }, config, (node) => dirname(storeOf(node)));
   if (config.archive?.hasOwnBackups) {
     const room = `which takes up to three times the size of each store in ${config.archive.folder}`;
     say(`the nodes also back themselves up, ${room}; \`backups: false\` in \`archive\` turns that off`);
@@ -134,6 +125,21 @@ export async function backup(
     say(`backed up in ${span(performance.now() - startedMs)}${next}`);
   }
   return isComplete ? EXIT.ok : EXIT.failure;
+}
+
+function tellNodes(
+  done: Backup,
+  note: Pick<BackupNote, "folder" | "hasFailed">,
+  config: ClusterConfig,
+  dataDirOf: (node: string) => string,
+): void {
+  for (const [node, { mark }] of Object.entries(done.nodes)) {
+    try {
+      noteBackup(dataDirOf(node), { ...note, endedMs: Date.now(), mark }, config.archive?.keepMs ?? 0);
+    } catch (error) {
+      say(`warning: the metrics and the archive of ${node} will not know of this backup: ${(error as Error).message}`);
+    }
+  }
 }
 
 interface CopiedStores {
@@ -168,7 +174,7 @@ async function copyStores(dir: string, here: StoresHere, options: BackupOptions)
 
 /**
  * The time after which this host names its share of a common backup. Each host has seconds of its own, so that hosts with
- * separate folders never use the same name, and their backups can be copied into one folder.
+ * separate folders never use the same name, and no manifest is lost where a job mirrors those folders into one.
  */
 function ownSecondMs({ config, nodes }: StoresHere, openedMs: number): number {
   const count = config.nodes.length;
@@ -203,7 +209,8 @@ async function backupWhenFree(
 
 /** A backup as `--json` shows it. Its notes of the cluster file have the form of the code, which is no promise to users. */
 export function reported({ file: _, ...backup }: Backup): Omit<Backup, "file"> {
-  return backup;
+  const nodes = Object.entries(backup.nodes).map(([node, { files: _, ...stored }]) => [node, stored]);
+  return { ...backup, nodes: Object.fromEntries(nodes) };
 }
 
 const HEAD = ["TIME", "NODE", "RECORDS", "STORED", "GONE", "MIB"];
@@ -217,18 +224,6 @@ function linesOf({ time, nodes }: Backup): string[][] {
   return Object.entries(nodes).map(([node, { rows, written, gone, bytes }]) => {
     return [time, node, grouped(rows), grouped(written), grouped(gone), (bytes / MIB).toFixed(1)];
   });
-}
-
-/** Where the folder may be left out, the first word is a node if the cluster file has it, and no backups lie there. */
-export function folderAndNodes(
-  first: string | undefined,
-  ids: readonly string[],
-  options: StoreOptions,
-): [dir: string | undefined, ids: readonly string[]] {
-  if (first === undefined || !/^[\w-]+$/.test(first)) return [first, ids];
-  const isNode =
-    nodesNamed([], options).nodes.includes(first) && withRemedy(first, () => backupsIn(first)).length === 0;
-  return isNode ? [undefined, [first, ...ids]] : [first, ids];
 }
 
 /** The nodes that a command names, or all of the cluster file. */

@@ -24,7 +24,7 @@ export function addStoreCommands(program: Command, onExit: OnExit): void {
   ])
     .argument("[dir]", "the directory of all backups of this cluster; without it, --list shows the nodes' own backups")
     .argument("[node...]", "ids of nodes (default: those of this machine)")
-    .option("--list", "only list the backups in the directory, and the periods that can be restored")
+    .option("--list", "only list the backups in one or more directories, and the periods that can be restored")
     .addOption(ARCHIVE())
     .addOption(SOURCE())
     .option("--timeout <duration>", "wait at most this long for other backups into the directory (default: 6h)")
@@ -37,7 +37,7 @@ export function addStoreCommands(program: Command, onExit: OnExit): void {
     .addOption(DATA())
     .addOption(JSON_OUT())
     .action(async (dir, nodes, options) => {
-      if (options.list) onExit((await import("./backup-list.js")).listBackups(dir, nodes, options));
+      if (options.list) onExit((await import("./backup-list.js")).listBackups(wordsOf(dir, nodes), options));
       else onExit(await (await import("./backup.js")).backup(dir, nodes, options));
     });
   addArchiveCommand(program, onExit);
@@ -55,9 +55,13 @@ export function addStoreCommands(program: Command, onExit: OnExit): void {
   declare(program, "restore", "restore the data of stopped nodes from a backup", [
     "murmur restore /backup/shop",
     "murmur restore /backup/shop --at 2026-12-20T13:57 --replace",
+    "murmur restore /mnt/a/shop /mnt/b/shop /mnt/c/shop n1",
     "murmur restore --as-of latest --replace",
   ])
-    .argument("[dir]", "the backup directory; with --as-of it is optional, and the nodes' own backups are used")
+    .argument(
+      "[dir]",
+      "one or more backup directories; with --as-of they are optional, and the nodes' own backups are used",
+    )
     .argument("[node...]", "ids of nodes (default: all of the cluster file)")
     .option("--at <time>", "use the last backup up to this time in UTC (default: the newest)")
     .addOption(AS_OF())
@@ -69,7 +73,9 @@ export function addStoreCommands(program: Command, onExit: OnExit): void {
     .addOption(CONFIG())
     .addOption(DATA())
     .addOption(JSON_OUT())
-    .action(async (dir, nodes, options) => onExit(await (await import("./restore.js")).restore(dir, nodes, options)));
+    .action(async (dir, nodes, options) =>
+      onExit(await (await import("./restore.js")).restore(wordsOf(dir, nodes), options)),
+    );
   declare(
     program,
     "upgrade-store",
@@ -81,6 +87,11 @@ export function addStoreCommands(program: Command, onExit: OnExit): void {
     .addOption(DATA())
     .addOption(JSON_OUT())
     .action(async (nodes, options) => onExit((await import("./upgrade-store.js")).upgradeStores(nodes, options)));
+}
+
+/** Further directories may stand among the nodes, so the commands divide these words themselves. */
+function wordsOf(dir: string | undefined, nodes: readonly string[]): string[] {
+  return dir === undefined ? [] : [dir, ...nodes];
 }
 
 function addArchiveCommand(program: Command, onExit: OnExit): void {

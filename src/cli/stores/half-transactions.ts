@@ -4,8 +4,8 @@
  */
 import { type Backup, msOfTime, type NodeBackup } from "../../backup/backup-folder.js";
 import type { Part } from "../../backup/backup-parts.js";
-import type { StoppedPeriod } from "../../backup/stopped-period.js";
-import { restoredMembers } from "./backup-fit.js";
+import { haveCommonMoment, type RestoredBackup, type StoppedPeriod } from "../../core/membership/restored-backup.js";
+import { backupOfPart, restoredMembers } from "./backup-fit.js";
 
 /** Why a backup of a stopped cluster has no hold. Manifests store this text. */
 export const NO_NODE_ANSWERED = "no node answered";
@@ -27,13 +27,48 @@ export function halfTransactionRisk(
 
   const used = parts
     .filter(({ node }) => members.length === 0 || members.includes(node))
-    .map(({ node, time }) => ({ node, backup: backups.find((each) => each.time === time) as Backup }));
-  const wereStopped = haveCommonMoment(used.map(({ node, backup }) => stoppedPeriodIn(backup, node)));
+    .map((part) => ({ node: part.node, backup: backupOfPart(backups, part) }));
+  const periods = used.flatMap(({ node, backup }) => stoppedPeriodIn(backup, node) ?? []);
+  const wereStopped = periods.length === used.length && haveCommonMoment(periods);
   const risk = wereStopped ? undefined : riskOfHolds(used.map(({ backup }) => backup));
   if (risk !== undefined) return risk;
 
   const absent = members.filter((id) => !dispensable.includes(id) && !used.some(({ node }) => node === id));
   return absent.length === 0 ? undefined : `there is no backup of ${absent.join(", ")} from the same moment`;
+}
+
+/**
+ * The same for a restore in which the members `elsewhere` have their backups on other hosts. It finds what the parts that
+ * are here show by themselves, and the nodes compare the rest when they start.
+ */
+export function riskBesideOtherHosts(
+  parts: readonly Part[],
+  backups: readonly Backup[],
+  elsewhere: readonly string[],
+): string | undefined {
+  const risk = halfTransactionRisk(parts, backups, elsewhere);
+  if (risk !== undefined || !parts.some(({ hasHadTransactions }) => hasHadTransactions)) return risk;
+
+  const members = restoredMembers(parts);
+  for (const part of parts.filter(({ node }) => members.includes(node))) {
+    const apart = elsewhere.filter((node) => !mayShareMoment(backupOfPart(backups, part), node));
+    if (apart.length > 0) return `the backup ${part.time} had no hold in common with ${apart.join(", ")}`;
+  }
+  return undefined;
+}
+
+/** Without a hold, only a cluster that is stopped as a whole has one moment. */
+function mayShareMoment({ hold }: Backup, node: string): boolean {
+  if (hold === undefined) return false;
+  return hold.id === null ? hold.reason === NO_NODE_ANSWERED : !hold.without?.includes(node);
+}
+
+/** What a restored node compares with its peers, to find half transactions. */
+export function momentOf(part: Part, backups: readonly Backup[]): Omit<RestoredBackup, "layoutVersion"> {
+  const { node, time, hasHadTransactions } = part;
+  const backup = backupOfPart(backups, part);
+  const stopped = stoppedPeriodIn(backup, node) ?? undefined;
+  return { time, hasHadTransactions, hold: backup.hold?.id ?? undefined, stopped };
 }
 
 function riskOfHolds(backups: readonly Backup[]): string | undefined {
@@ -43,12 +78,6 @@ function riskOfHolds(backups: readonly Backup[]): string | undefined {
   }
   const ids = new Set(backups.map(({ hold }) => hold?.id));
   return ids.size > 1 ? "the backups of the nodes had no hold in common" : undefined;
-}
-
-function haveCommonMoment(periods: readonly (StoppedPeriod | null)[]): boolean {
-  const known = periods.filter((period) => period !== null);
-  if (known.length < periods.length) return false;
-  return Math.max(...known.map(({ fromMs }) => fromMs)) <= Math.min(...known.map(({ toMs }) => toMs));
 }
 
 /**

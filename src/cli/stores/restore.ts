@@ -6,18 +6,20 @@
  */
 import { resolve } from "node:path";
 import type { CopyCounts } from "../../backup/backup-entries.js";
-import { type Backup, backupAt, backupsIn } from "../../backup/backup-folder.js";
+import { type Backup, backupAt } from "../../backup/backup-folder.js";
 import type { Part } from "../../backup/backup-parts.js";
 import { restoreAll } from "../../backup/backup-threads.js";
 import { RestoredStore } from "../../backup/restored-store.js";
+import type { RestoredBackup } from "../../core/membership/restored-backup.js";
 import { StorageOpenError } from "../../machine/storage/errors.js";
 import { configPath } from "../connection/cluster.js";
 import { EXIT, type ExitCode, failure, usage } from "../exit.js";
-import { commandLine, grouped, print, printJson, say, table } from "../output/terminal.js";
+import { grouped, print, printJson, say, table } from "../output/terminal.js";
 import type { AsOfOptions } from "./as-of.js";
-import { folderAndNodes, nodesNamed, type StoreOptions, sayDamage, withRemedy } from "./backup.js";
+import { nodesNamed, type StoreOptions, sayDamage } from "./backup.js";
 import { coversAllMembers, nodesIn, partsAt, restoredMembers, timeOf } from "./backup-fit.js";
 import type { InconsistentOptions } from "./inconsistent.js";
+import { backupsInFolders, foldersAndNodes } from "./named-folders.js";
 import { openPointInTime, type PointInTime } from "./point-in-time.js";
 import { checkBackups, checkPoint, type Flaws, type Named } from "./restore-checks.js";
 import { type BackupOfNode, checkClusterFile, sourceFor } from "./restore-file.js";
@@ -36,6 +38,7 @@ interface Plan {
   readonly files: readonly string[];
   readonly dataDir: string;
   readonly store: RestoredStore;
+  readonly note: RestoredBackup | undefined;
 }
 
 /** What is to be restored, and what may be wrong with it. */
@@ -46,17 +49,14 @@ interface Choice extends Flaws {
   readonly differences: readonly string[];
 }
 
-export async function restore(
-  first: string | undefined,
-  words: readonly string[],
-  options: RestoreOptions,
-): Promise<ExitCode> {
+export async function restore(words: readonly string[], options: RestoreOptions): Promise<ExitCode> {
   const at = timeOf(options.at);
-  const [given, ids] = options.asOf === undefined ? [first, words] : folderAndNodes(first, words, options);
+  const [dirs, ids] = foldersAndNodes(words, { mayBeLeftOut: options.asOf !== undefined }, options);
   const named = { ...nodesNamed(ids, options), path: configPath(options.config) };
-  const backups = given === undefined ? [] : withRemedy(given, () => backupsIn(given));
-  const point = await openPointInTime(given === undefined ? undefined : { dir: given, backups }, options);
-  const dir = given ?? point?.clusterFolder;
+  const given = backupsInFolders(dirs);
+  const backups = given?.backups ?? [];
+  const point = await openPointInTime(given, options);
+  const dir = given?.dir ?? point?.clusterFolder;
   if (dir === undefined) throw usage("name the folder of the backups, or a time in the archive with --as-of");
   try {
     const choice =
@@ -122,7 +122,7 @@ function backupsOf(nodes: readonly string[], backups: readonly Backup[], at?: st
 }
 
 async function writeStores(
-  { sources, parts, missing, risk, differences }: Choice,
+  { sources, parts, missing, risk, notes, differences }: Choice,
   found: TokenSources,
   options: RestoreOptions,
 ): Promise<ExitCode> {
@@ -131,7 +131,7 @@ async function writeStores(
   try {
     for (const source of sources) {
       const dataDir = resolve(options.data ?? config.data, source.node);
-      plans.push({ ...source, dataDir, store: lockedStore(dataDir) });
+      plans.push({ ...source, dataDir, store: lockedStore(dataDir), note: notes?.get(source.node) });
     }
     const full = plans.filter(({ store }) => store.hasData);
     if (full.length > 0 && !options.replace) {
@@ -184,10 +184,10 @@ function finish(
   options: RestoreOptions,
 ): ExitCode {
   const suffix = `.replaced-${new Date().toISOString().replaceAll(":", "-")}`;
-  const nodes = plans.map(({ node, time, dataDir, store }, index) => {
+  const nodes = plans.map(({ node, time, dataDir, store, note }, index) => {
     const { rows, damaged, gaps } = results[index] as CopyCounts;
     const aside = dataDir + suffix;
-    store.finish(aside);
+    store.finish(aside, note);
     return {
       node,
       time,
@@ -208,6 +208,8 @@ function finish(
       if (replaced !== undefined) say(`the old data of ${node} are in ${replaced}`);
     sayTokens(tokens);
     say("start the nodes together: each is ready when it has compared its records with the others");
+    if (plans.some(({ note }) => note !== undefined))
+      say("restore the other nodes to the same time: nodes whose backups do not fit together refuse each other");
   }
   return isComplete ? EXIT.ok : EXIT.failure;
 }
@@ -234,7 +236,7 @@ function chosenBackup(
   const chosen = backupAt(backups, node, at);
   if (chosen !== undefined) return chosen;
   const until = at === undefined ? "" : ` until ${at}`;
-  const remedy = `${commandLine("backup", [dir], { list: true })} shows them all; to restore only some nodes, name them`;
+  const remedy = `murmur backup DIR --list shows them all; to read further folders, or to restore only some nodes, name them`;
   const members = restoredMembers(partsAt(dir, backups, nodesIn(backups), at));
   const isLater = members.length > 0 && !members.includes(node);
   const later = `. The members of that time were ${members.join(", ")}. ${staysOffText(named.filter((id) => !members.includes(id)))}`;

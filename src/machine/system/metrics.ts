@@ -299,7 +299,7 @@ const TOMBSTONES: Metrics = {
   ),
   murmur_tombstone_lag_seconds: gauge("How long the tombstones of the last round of votes had been due."),
   murmur_backup_age_seconds: gauge(
-    "The time since `murmur backup` last copied this node; without that, since its own backup or its start.",
+    "The time since `murmur backup` last succeeded for this node; without that, since its own backup or its start.",
   ),
   murmur_archive_lag_seconds: gauge("The age of the last file of this node's archive. Up to 10 is normal."),
   murmur_archive_backup_failing: gauge(

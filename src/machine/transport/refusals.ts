@@ -2,6 +2,7 @@
  * Why two nodes refuse each other in a handshake, and how that is told to the operator.
  */
 import { PREVIOUS_VERSION } from "../../core/membership/cluster-version.js";
+import { RESTORED_BACKUP } from "../../core/membership/restored-backup.js";
 import type { NodeId } from "../../core/ports.js";
 import { PREVIOUS_RELEASE } from "../../core/previous-release.js";
 
@@ -76,6 +77,8 @@ const REMEDIES: Readonly<Record<string, string>> = {
   certificate:
     "`murmur certs` makes certificates that fit together, with `--new-ca` if the certificate authority has expired: copy its folders to all hosts",
   "node id": "start each node once, at the address that the cluster file has for it",
+  [RESTORED_BACKUP]:
+    "these backups do not fit together, so stop all nodes, and run `murmur restore --replace` on each host with an --at for which all hosts have a backup; its option --allow-inconsistent accepts the risk instead",
 };
 
 export function remedyOf({ field }: Refusal): string {

@@ -180,7 +180,7 @@ test("both histories of one node are left out, with a warning, where the other n
   // The last file of a store that stops ends at the next cut, for which a rewind must wait for the others.
   await cluster.copies[0]?.stop();
   assert.equal(await cluster.values("latest"), "a=1 b=2");
-  assert.equal(instantText(lastArrivedCutMs(cluster.dir, "users", { config: cluster.file })), timeAt(80));
+  assert.equal(instantText(lastArrivedCutMs([cluster.dir], "users", { config: cluster.file })), timeAt(80));
 });
 
 test("a fork is refused beside a second one, a gap or a damaged file, also with --force", async (context) => {
