@@ -42,6 +42,7 @@ import {
 } from "./checks/client-options.js";
 import { checkBucketOptions, checkOptions } from "./checks/option-checks.js";
 import { ClusterClock } from "./cluster/cluster-clock.js";
+import { localLevelsAmong } from "./cluster/local-levels.js";
 import { NodeLimits } from "./cluster/node-limits.js";
 import { awaitReady } from "./cluster/ready.js";
 import { RingLearner } from "./cluster/ring-learner.js";
@@ -332,7 +333,7 @@ export class MurmurClient<DefaultLevel extends string = string> {
       priority: checkedPriority(options.priority),
       onYielded: options.onYielded,
       isForCli: headersFor !== undefined,
-      levels: levelsOf(options, NO_LEVELS),
+      ...levelDepsOf(options),
       useBigInt: options.useBigInt !== false,
       mayHedge: options.hedge !== "never",
       ...this.admission(() => this.isClosed),
@@ -712,3 +713,9 @@ export class MurmurClient<DefaultLevel extends string = string> {
 
 /** Bucket names may come from users of the application: the cache must not grow with them. */
 const BUCKETS_CACHED_MAX = 1000;
+
+function levelDepsOf(options: MurmurClientOptions): Pick<ClientDeps, "levels" | "localClientLevels" | "needsSettings"> {
+  const levels = levelsOf(options, NO_LEVELS);
+  const localClientLevels = localLevelsAmong(levels);
+  return { levels, localClientLevels, needsSettings: localClientLevels !== undefined };
+}

@@ -4,6 +4,7 @@ import { test } from "node:test";
 import * as fc from "fast-check";
 import { contextText } from "../../src/api/value-json.js";
 import { SeenKeys, type SessionKind } from "../../src/client/sessions/seen-keys.js";
+import { type Majority, USUAL_MAJORITIES } from "../../src/client/sessions/used-majorities.js";
 import { type Context, contextUpTo, EMPTY_CONTEXT, includes } from "../../src/core/crdt/causal-context.js";
 import {
   ALL_REPLICAS,
@@ -14,6 +15,7 @@ import {
   seenText,
   seenTextOfRegister,
 } from "../../src/core/crdt/seen.js";
+import { levelOfMajorities } from "../../src/core/ring/majorities.js";
 import "../seed.js";
 
 const HOUR_MS = 3_600_000;
@@ -179,4 +181,27 @@ test("joined tokens have all that each had, and claim a quorum only for what was
     }
   });
   await fc.assert(property, { numRuns: 60 });
+});
+
+test("a token names the majorities of its datacenters until they are forgotten, and one that names none means all replicas", () => {
+  const { clock, open } = sessions(undefined, "writes");
+  const writtenIn = (majorities: readonly Majority[], token = "") => {
+    const keys = open(token);
+    keys.begin(at(1)).onResponse(stamped(1), true);
+    keys.majorities.add(majorities, keys.untilMs);
+    return keys.token();
+  };
+  const namesIn = (token: string) => [true, false].map((isLocal) => open(token).majorities.namesFor(isLocal).join());
+  const local = (name: string) => [{ name, isOfLocalBuckets: true }];
+
+  const usual = writtenIn(USUAL_MAJORITIES);
+  assert.deepEqual([Buffer.from(usual, "base64url")[0], namesIn(usual)], [2, ["*", "*"]]);
+  clock.nowMs += HOUR_MS / 2;
+  const moved = writtenIn(local("eu"), usual);
+  assert.deepEqual(namesIn(moved), ["*,eu", "*"]);
+  clock.nowMs += HOUR_MS / 2;
+  assert.deepEqual(namesIn(moved), ["eu", ""]);
+
+  const everywhere = writtenIn([..."abcdefghi"].flatMap((letter) => local(letter.repeat(64))));
+  assert.equal(levelOfMajorities(open(everywhere).majorities.namesFor(true)), "EACH_QUORUM");
 });

@@ -169,7 +169,7 @@ test("a session of writes sends its writes and lists at QUORUM, whatever the lev
 
   await assert.rejects(
     row.put("levels", 2, { sort: "1", w: "ONE" }),
-    /writes at QUORUM, EACH_QUORUM or ALL, not at "ONE"/,
+    /writes at LOCAL_QUORUM, QUORUM, EACH_QUORUM or ALL, not at "ONE"/,
   );
   assert.throws(
     () => db.session(null, { remember: "reads" as never }),

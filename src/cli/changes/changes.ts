@@ -7,6 +7,7 @@
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ChangePageResponse, ChangeResponse } from "../../api/responses.js";
+import { whyNotCaughtUp } from "../../client/feed/pages.js";
 import { PageGrowth } from "../../util/page-growth.js";
 import { bucketNamed } from "../connection/bucket-names.js";
 import { type Cluster, type ClusterOptions, jsonOf, openCluster, problemFailure } from "../connection/cluster.js";
@@ -38,13 +39,16 @@ export async function printChanges(name: string, options: ChangesOptions): Promi
   let after = (cursorFile === undefined ? undefined : savedCursor(cursorFile)) ?? options.after ?? "start";
   const reader = new PageReader(await openCluster(options, RESPONSE_TIMEOUT_MS), bucket, options);
   using _signals = onStopSignals(() => reader.stop());
+  let unfinished: string | undefined;
   for (let page = await reader.read(after); page !== undefined; page = await reader.read(after)) {
     await write(page.changes.map((change) => `${lineOf(change)}\n`).join(""));
     after = page.next;
     if (cursorFile !== undefined) saveCursor(cursorFile, after);
-    if (!follow && !page.hasMore) break;
+    unfinished = follow ? undefined : whyNotCaughtUp(page);
+    if (!follow && (!page.hasMore || unfinished !== undefined)) break;
   }
   if (cursorFile === undefined) say(`to go on from here, add: --after=${after}`);
+  if (unfinished !== undefined) throw new CommandFailure(EXIT.levelNotMet, unfinished);
   return EXIT.ok;
 }
 

@@ -7,7 +7,9 @@ import { dirname } from "node:path";
 import { MurmurError } from "../../client/errors.js";
 import { isQuorum } from "../../client/sessions/levels.js";
 import { needsQuorum, SESSION_TTL_MS, SeenKeys } from "../../client/sessions/seen-keys.js";
+import { USUAL_MAJORITIES } from "../../client/sessions/used-majorities.js";
 import { ALL_REPLICAS_TEXT } from "../../core/crdt/seen.js";
+import { levelOfMajorities } from "../../core/ring/majorities.js";
 import type { Cluster, ClusterRequest, ClusterResponse } from "../connection/cluster.js";
 import { failure, usage } from "../exit.js";
 import { say, shown } from "../output/terminal.js";
@@ -23,7 +25,7 @@ export async function askAboutKey(
   if (sessionFile === undefined) return cluster.ask(request);
   const keys = readSession(sessionFile);
   const call = keys.begin({ bucket, key, sort });
-  const seen = needsQuorum(call) ? await seenByQuorum(cluster, request) : call.seen;
+  const seen = needsQuorum(call) ? await seenByQuorum(cluster, keys, request) : call.seen;
   const response = await cluster.ask({ ...request, query: { ...request.query, seen } });
   const { reset } = factsOf(response);
   // A failed request leaves the session as it is. A key that is not found has the status 404.
@@ -32,6 +34,7 @@ export async function askAboutKey(
     request.method === "GET" ? isQuorum(request.query?.r) : isQuorum(request.query?.w) && call.isOnQuorum;
   // If a proxy has removed the header, the next read must ask all replicas.
   call.onResponse(response.header("murmur-seen", ALL_REPLICAS_TEXT), isOnQuorum);
+  if (isOnQuorum) keys.majorities.add(USUAL_MAJORITIES, keys.untilMs);
   saveSession(sessionFile, keys.token());
   if (reset) say(`${bucket}/${shown(key)}: reset: no replica has what this session had seen of it any more`);
   return response;
@@ -40,11 +43,12 @@ export async function askAboutKey(
 /**
  * What a quorum has of the request's key. If that read fails, the request needs all replicas, and reports the failure.
  */
-async function seenByQuorum(cluster: Cluster, { path, query }: ClusterRequest): Promise<string> {
+async function seenByQuorum(cluster: Cluster, keys: SeenKeys, { path, query }: ClusterRequest): Promise<string> {
+  const r = levelOfMajorities(keys.majorities.namesFor(undefined));
   const response = await cluster.ask({
     method: "GET",
     path: path.replace(/\?.*/, ""),
-    query: { seen: "", r: "QUORUM", sort: query?.sort, timeout: query?.timeout },
+    query: { seen: "", r, sort: query?.sort, timeout: query?.timeout },
   });
   return response.header("murmur-seen", ALL_REPLICAS_TEXT);
 }

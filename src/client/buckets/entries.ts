@@ -8,6 +8,7 @@ import { checkOptions } from "../checks/option-checks.js";
 import { badResponse, MurmurError, SiblingsError } from "../errors.js";
 import { BucketErrors } from "../explanations/call-errors.js";
 import { askAny } from "../requests/cluster-call.js";
+import { atKnownLevel } from "../requests/known-level.js";
 import type { ClientDeps } from "../shared.js";
 import { closable } from "../time/closable.js";
 import type { Abort, EntriesOptions, Entry } from "../types/options.js";
@@ -109,13 +110,13 @@ async function askForEntries<Value>(
   distance: WalkDistance,
   isBrief: boolean,
 ): Promise<EntryPage<Value>> {
-  const call = {
+  const call = () => ({
     ...listingCall(shared, bucket, options, true),
     isBrief,
     headers: Object.entries(distance.headers).flat(),
-  };
+  });
   const askedMs = shared.world.nowMs();
-  const response = await askAny(shared, call, options);
+  const response = await atKnownLevel(shared, bucket, options, (bounds) => askAny(shared, call(), bounds));
   const elapsedMs = shared.world.nowMs() - askedMs;
   distance.onPage(elapsedMs, response.headers["murmur-took"]?.toString());
   const { entries: listed, next, type } = response.json as KeyPageResponse;

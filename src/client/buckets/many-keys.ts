@@ -6,7 +6,8 @@ import type { EveryField } from "../../util/every-field.js";
 import { checkOptions } from "../checks/option-checks.js";
 import { badRequest, MurmurError } from "../errors.js";
 import { askAny, countdown, type JsonCall } from "../requests/cluster-call.js";
-import { isPatient } from "../requests/operation.js";
+import { atKnownLevel } from "../requests/known-level.js";
+import { type CallBounds, isPatient } from "../requests/operation.js";
 import type { PlainBucket } from "../requests/plain-gets.js";
 import { backOffItems } from "../requests/refused-items.js";
 import { isOverload, isTransient } from "../requests/retry.js";
@@ -37,10 +38,12 @@ export async function getMany<Value>(
   const getPlainly = (key: string) => plain && shared.plainGets.begin(plain, key, options);
   const gets = addresses.map(({ key, sort }) => (areFew && sort === undefined ? getPlainly(key) : undefined));
   const others = addresses.filter((_, index) => gets[index] === undefined);
-  const [batched, found] = await Promise.all([readInBatches<Value>(shared, others, options), Promise.all(gets)]);
+  const readAll = (some: readonly BatchRead[]) =>
+    atKnownLevel(shared, bucket, options, (bounds) => readInBatches<Value>(shared, some, options, bounds));
+  const [batched, found] = await Promise.all([readAll(others), Promise.all(gets)]);
   // A response may have shown that buckets have changed. Only a batch tells the present type.
   const mayBeRetyped = shared.learner.isLearning || shared.knownNodes.typeOf(bucket) !== "register";
-  if (others.length < keys.length && mayBeRetyped) return readInBatches(shared, addresses, options);
+  if (others.length < keys.length && mayBeRetyped) return readAll(addresses);
   const ofOthers = batched.values();
   return found.map((result) => {
     const { replicas: _, ...rest } = result ?? (ofOthers.next().value as GetResult);
@@ -55,10 +58,11 @@ async function readInBatches<Value>(
   shared: ClientDeps,
   addresses: readonly BatchRead[],
   options: GetManyOptions,
+  bounds: CallBounds,
 ): Promise<GetManyResult<Value>[]> {
   const { consistency, r, hedge, readRepair, merge, single, signal } = options;
   const settings = { consistency, r, hedge, readRepair, merge, single, signal } satisfies EachBatchSetting;
-  const leftMs = countdown(shared, options.timeoutMs);
+  const leftMs = countdown(shared, bounds.timeoutMs);
   const results = new Array<GetManyResult<Value>>(addresses.length);
   const unread = [...addresses.keys()];
   let itemsMax = Number.POSITIVE_INFINITY;
@@ -67,7 +71,7 @@ async function readInBatches<Value>(
     let refusal: MurmurError | undefined;
     const part = unread.splice(0, Math.min(itemsMax, shared.nodeLimits.batchItems));
     const reads = part.map((index) => addresses[index] as BatchRead);
-    const responses = await readBatch(shared, { ...settings, reads, timeoutMs: leftMs() }, isPatient(options));
+    const responses = await readBatch(shared, { ...settings, reads, timeoutMs: leftMs() }, isPatient(bounds));
     for (const [at, index] of part.entries()) {
       const response = responses[at] as BatchReadResult<Value>;
       if (response.ok) {

@@ -9,13 +9,13 @@ import { PAGE_CHANGES_MAX, PageGrowth } from "../../util/page-growth.js";
 import { checkLimit } from "../buckets/listing.js";
 import { checkKey, checkText } from "../checks/arguments.js";
 import { AT_QUORUM, checkOptions } from "../checks/option-checks.js";
-import { MurmurError } from "../errors.js";
+import { errorOf, MurmurError } from "../errors.js";
 import { BucketErrors } from "../explanations/call-errors.js";
 import type { ClientDeps } from "../shared.js";
 import { closable } from "../time/closable.js";
 import { contentsOf, expiryOf, plainOf } from "../values/values.js";
 import { EarlyPage } from "./early-page.js";
-import { askForPage, isOutage, throughOutages } from "./pages.js";
+import { askForPage, isOutage, throughOutages, whyNotCaughtUp } from "./pages.js";
 import type { Change, ChangesOptions, WatchedChange } from "./types.js";
 
 export function changesOf<Value>(
@@ -79,10 +79,17 @@ async function* readChanges<Value>(
       yield Object.assign(changeOf<Value>(shared, bucket, response, page.type), { cursor, lagMs });
     }
     // An early page is old, so the reader has not caught up with it.
-    if (follow === false && !page.hasMore && early === undefined) return;
+    if (follow === false && early === undefined && isLast(page)) return;
     growth.onPage(page);
     after = next;
   }
+}
+
+/** Whether the reader has caught up with this page. Throws if it cannot, because a datacenter is missing. */
+function isLast(page: ChangePageResponse): boolean {
+  const detail = whyNotCaughtUp(page);
+  if (detail !== undefined) throw errorOf({ code: "unavailable", detail });
+  return !page.hasMore;
 }
 
 /** Throws the error, unless the reader can make up for the changes that it has missed by listing all keys. */

@@ -17,6 +17,8 @@ import type { ChangesOptions } from "./types.js";
 
 /** How long a node holds back an empty page. A node that hangs delays the reader by this time, so it is short. */
 const WAIT_MS = 5000;
+/** Nodes of the previous release ignore this preference, and always read at QUORUM. */
+const ROAMING = ["Prefer", "any-datacenter"];
 
 export async function askForPage(
   shared: ClientDeps,
@@ -40,10 +42,18 @@ export async function askForPage(
   const call = { method: "GET", path, fields: ["changes"], isWrite: false, isForFeed: true, waitsUntilMs } as const;
   // `throughOutages` does the waiting, and tells the reader of each failure.
   const bounds = { timeoutMs: timeoutMs + waitMs, signal, isPatient: false };
-  const { json, from } = await askAny(shared, { ...call, headers }, bounds);
+  // A cursor that has been in every datacenter would need them all.
+  const roaming = shared.knownNodes.localLevels.isTied ? [] : ROAMING;
+  const { json, from } = await askAny(shared, { ...call, headers: [...headers, ...roaming] }, bounds);
   const page = json as ChangePageResponse;
   if (Array.isArray(page.changes) && typeof page.next === "string") return page;
   throw badResponse("a page of changes", from.url, false);
+}
+
+/** Why a reader that does not follow the feed cannot catch up after this page, if so. */
+export function whyNotCaughtUp({ unreachable }: ChangePageResponse): string | undefined {
+  if (!unreachable?.length) return undefined;
+  return `the feed has delivered all that it can, but ${unreachable.join(", ")} cannot be reached, and may have further writes: go on from the last cursor later, or follow the feed`;
 }
 
 /** Whether a cursor stands within a listing. Only those have several parts (server/http/feed/listing.ts). */

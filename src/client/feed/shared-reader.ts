@@ -6,6 +6,7 @@ import { bloomFilterOf, mayContain } from "../../util/bloom-filter.js";
 import { asBuffer, utf8 } from "../../util/bytes.js";
 import type { MurmurError } from "../errors.js";
 import type { ClientDeps } from "../shared.js";
+import type { Consistency } from "../types/options.js";
 import { isExpiry } from "./changes.js";
 import { askForPage, throughOutages, warnOfOutage } from "./pages.js";
 import type { ChangesOptions } from "./types.js";
@@ -23,6 +24,7 @@ const STEADY_MS = 250;
 
 export class SharedReader implements FeedReader {
   isOver = false;
+  level: Consistency = "QUORUM";
   /** By how much the clock of the node that has sent the last page is ahead of the client's monotonic one. */
   private clockOffsetMs = 0;
   private readonly byKey = new Map<string, Set<Watch>>();
@@ -119,6 +121,7 @@ export class SharedReader implements FeedReader {
     );
     if (signal.aborted) return;
     this.cursor = page.next;
+    this.level = page.level ?? "QUORUM";
     this.clockOffsetMs = Date.parse(page.markAt) + page.lagMs - shared.world.nowMs();
     if (cursor === undefined) for (const watch of this.watches) watch.onChange();
     for (const change of page.changes) {

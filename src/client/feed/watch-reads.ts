@@ -1,5 +1,6 @@
 /**
- * The requests by which a watch reads its key: at QUORUM, through outages, and within the limit of watches.ts.
+ * The requests by which a watch reads its key: at the level of its feed, through outages, and within the limit of
+ * watches.ts.
  */
 
 import type { BatchResponse, ChangeResponse } from "../../api/responses.js";
@@ -70,7 +71,8 @@ export class WatchReads {
    */
   private async readFirst(sorts: readonly Sort[], merge: WatchOptions["merge"]): Promise<State[]> {
     const { shared, bucket, key, options } = this;
-    const batch = { reads: sorts.map((sort) => ({ bucket, key, sort })), r: "QUORUM", merge, details: true };
+    const r = shared.watches.levelOf(bucket);
+    const batch = { reads: sorts.map((sort) => ({ bucket, key, sort })), r, merge, details: true };
     const body = (timeoutMs: number) => JSON.stringify({ ...batch, timeoutMs });
     const call = {
       method: "POST",

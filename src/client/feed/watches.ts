@@ -6,7 +6,7 @@ import type { ChangeResponse } from "../../api/responses.js";
 import { listenForAbort } from "../checks/arguments.js";
 import type { InContext } from "../time/callers-context.js";
 import { abortable } from "../time/waiting.js";
-import type { Abort } from "../types/options.js";
+import type { Abort, Consistency } from "../types/options.js";
 import type { WatchOptions } from "./types.js";
 
 /** Thousands of watches may begin, or see an expiry, at the same moment. Only so many of them ask at once. */
@@ -32,6 +32,8 @@ export interface Following {
 /** Follows the feed of a bucket while it has watches: see shared-reader.ts. */
 export interface FeedReader extends Pick<Following, "nodesNowMs"> {
   readonly isOver: boolean;
+  /** The level at which the feed reads its keys, and so must the watches. */
+  readonly level: Consistency;
   add(watch: Watch): void;
   remove(watch: Watch): void;
   run(): Promise<void>;
@@ -41,6 +43,10 @@ export interface FeedReader extends Pick<Following, "nodesNowMs"> {
 export class Watches {
   readonly slots = new ReadSlots();
   private readonly readers = new Map<string, FeedReader>();
+
+  levelOf(bucket: string): Consistency {
+    return this.readers.get(bucket)?.level ?? "QUORUM";
+  }
 
   add(bucket: string, watch: Watch, newReader: () => FeedReader): Following {
     const { signal } = watch.options;

@@ -48,6 +48,10 @@ export interface RequestDeps extends Admission {
   readonly timeoutMs: number;
   /** The levels of calls that have none. */
   readonly levels: Levels;
+  /** The local ones among the levels of the whole client, if it has any. */
+  readonly localClientLevels?: Levels | undefined;
+  /** Whether the level of a request depends on the settings of its bucket: see known-level.ts. */
+  readonly needsSettings?: boolean;
   readonly priority: RequestPriority;
   /** The requests of a background client do not wait either, as those of a lock, which would run out meanwhile. */
   readonly isUrgent?: boolean;

@@ -103,7 +103,14 @@ export class PlainGets {
     const inSession = shared.session?.({ bucket: name, key }, false, level);
     if (inSession !== undefined && inSession.seen === undefined) return undefined;
     const queryText = (inSession === undefined ? "" : `seen=${inSession.seen}&`) + this.queryOf(level, sentTimeoutMs);
-    const plan = { level, timeoutMs: options.timeoutMs, sentTimeoutMs, endpoint, startedMs: nowMs, inSession };
+    const plan = {
+      namedLevel: options.r ?? options.consistency,
+      timeoutMs: options.timeoutMs,
+      sentTimeoutMs,
+      endpoint,
+      startedMs: nowMs,
+      inSession,
+    };
     const get = new PlainGet(this, bucket, key, { bucket: name, key: keyBytes, queryText }, plan);
     const result = get.send();
     if (result === undefined) return undefined;
@@ -166,7 +173,7 @@ function isLate(replica: Endpoint): boolean {
 }
 
 interface Plan extends Pick<PlainAttempt, "endpoint" | "startedMs" | "sentTimeoutMs" | "inSession"> {
-  readonly level: Consistency | undefined;
+  readonly namedLevel: Consistency | undefined;
   readonly timeoutMs: GetOptions["timeoutMs"];
 }
 
@@ -213,13 +220,13 @@ class PlainGet implements HttpRequest {
   /** Turns the get into an operation. `outcome` is undefined while the request is in progress. */
   handOver(outcome: HttpOutcome | undefined): void {
     this.end();
-    const { level, timeoutMs, ...attempt } = this.plan;
+    const { namedLevel, timeoutMs, ...attempt } = this.plan;
     const follow = (done: (outcome: HttpOutcome) => void) => {
       this.passOn = done;
       return this.sent as Sent;
     };
     const first = { ...attempt, follow, hasOutcome: outcome !== undefined };
-    this.resolve?.(this.bucket.resume(this.key, { consistency: level, timeoutMs }, first));
+    this.resolve?.(this.bucket.resume(this.key, { consistency: namedLevel, timeoutMs }, first));
     if (outcome !== undefined) this.passOn?.(outcome);
   }
 

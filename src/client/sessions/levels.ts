@@ -2,6 +2,7 @@
  * What a session needs to know of consistency levels.
  */
 
+import { isMajoritiesLevel } from "../../core/ring/majorities.js";
 import { warnOnce } from "../checks/option-checks.js";
 import type { RequestDeps } from "../requests/deps.js";
 import type { Consistency } from "../types/options.js";
@@ -13,31 +14,18 @@ export function isQuorum(level: Consistency | undefined): boolean {
   return level !== undefined && /^(QUORUM|EACH_QUORUM|ALL)$/i.test(String(level));
 }
 
+export function isLocalQuorum(level: Consistency | undefined): boolean {
+  return level !== undefined && /^LOCAL_QUORUM$/i.test(String(level));
+}
+
+/** Whether a level is a majority of all replicas, or of those in some datacenters. */
+export function isAnyQuorum(level: Consistency | undefined): boolean {
+  return level !== undefined && (isQuorum(level) || isLocalQuorum(level) || isMajoritiesLevel(level));
+}
+
 /** Whether one replica may be enough for a request of a session, as it is for a read that names no level. */
 export function isOne(level: Consistency | undefined): boolean {
   return level === undefined || /^(ANY|ONE|LOCAL_ONE|1)$/i.test(String(level));
-}
-
-const NAMED_COUNTS: Readonly<Record<string, number>> = { TWO: 2, THREE: 3 };
-
-/**
- * The level of a session's write that names none: that of its bucket, raised to a quorum if the session needs that.
- * Undefined leaves it to the node, whose response tells the level.
- */
-export function writeLevelOf(
-  { knownNodes }: RequestDeps,
-  bucket: string,
-  needsQuorum: boolean,
-): Consistency | undefined {
-  const level = knownNodes.consistencyOf(bucket)?.write;
-  if (needsQuorum) {
-    const count = NAMED_COUNTS[String(level)] ?? Number(level);
-    const isAboveQuorum = 2 * (count - 1) > (knownNodes.replicaCountOf(bucket) ?? 0);
-    return isQuorum(level) || isAboveQuorum ? level : "QUORUM";
-  }
-  if (knownNodes.isOutdated) return undefined;
-  // No read sees a hint, so a session cannot write at ANY.
-  return level === "ANY" ? "ONE" : level;
 }
 
 /** Warns if the level at which a session reads by itself is below one that the bucket declares. */

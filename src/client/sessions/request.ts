@@ -1,8 +1,8 @@
 /**
  * One request of a session. Mostly it only tells the node what the session has seen of the key.
  *
- * A node asks all replicas for what has overflowed, and for what it cannot find. If a quorum had that, a read at QUORUM
- * is enough, so the client makes one, and the request does not fail while a minority is down.
+ * A node asks all replicas for what has overflowed, and for what it cannot find. If a quorum had that, a read of that
+ * quorum is enough, so the client makes one, and the request does not fail while a minority is down.
  */
 
 import { ALL_REPLICAS, ALL_REPLICAS_TEXT, hasAllSeen, parseSeen, seenTextOfRegister } from "../../core/crdt/seen.js";
@@ -15,24 +15,38 @@ import { IF_ABSENT, type KeyRequest, sendKeyRequest } from "../requests/key-requ
 import { type CallBounds, isPatient } from "../requests/operation.js";
 import { isTransient } from "../requests/retry.js";
 import type { Consistency } from "../types/options.js";
+import type { BucketQuorums } from "./bucket-quorums.js";
 import { isOne, isQuorum } from "./levels.js";
 import { needsQuorum, type SessionCall } from "./seen-keys.js";
 
+/** What a response tells its session. */
+export interface Seen {
+  readonly seen: string;
+  readonly isReset: boolean;
+  /** The level of the request, if it is known, and the datacenter of its coordinator. */
+  readonly level: Consistency | undefined;
+  readonly datacenter: string | undefined;
+}
+
 export class SessionRequest implements InSession {
   readonly seen: string | undefined;
+  private datacenter: string | undefined;
 
   constructor(
     private readonly call: SessionCall,
     private level: Consistency | undefined,
-    private readonly onSeen: (seen: string, isAtQuorum: boolean, isReset: boolean) => void,
+    private readonly quorums: BucketQuorums,
+    private readonly onSeen: (seen: Seen) => void,
   ) {
     this.seen = needsQuorum(call) ? undefined : call.seen;
+    this.datacenter = quorums.datacenter;
   }
 
   onResponse(response: ReceivedResponse): void {
     const { headers } = response;
     const level = this.level ?? (headers["murmur-level"] as Consistency | undefined);
-    this.onSeen(seenIn(response), isQuorum(level), headers["murmur-reset"] !== undefined);
+    const isReset = headers["murmur-reset"] !== undefined;
+    this.onSeen({ seen: seenIn(response), isReset, level, datacenter: this.datacenter });
   }
 
   send(shared: RequestDeps, request: KeyRequest, bounds: CallBounds): void {
@@ -74,7 +88,13 @@ export class SessionRequest implements InSession {
       const isReset = lacks(found, this.call.seen, shared.knownNodes.lastTypeOf(address.bucket) === "register");
       this.sendWith(asBegun(shared), found === ALL_REPLICAS_TEXT ? undefined : found, request, rest(), isReset);
     };
-    const read = { method: "GET", level: "QUORUM", query: "", headers: IF_ABSENT, body: undefined } as const;
+    const read = {
+      method: "GET",
+      level: this.quorums.readLevel(undefined),
+      query: "",
+      headers: IF_ABSENT,
+      body: undefined,
+    } as const;
     sendKeyRequest(shared, { ...read, address, onResponse, onFailed }, bounds, "");
   }
 
@@ -86,16 +106,29 @@ export class SessionRequest implements InSession {
     bounds: CallBounds,
     isReset = false,
   ): void {
-    // The level that a node chooses for a write may be above a quorum.
-    const isLeftToNode = this.level === undefined && request.method !== "GET";
-    if (seen === undefined && isOne(this.level) && !isLeftToNode) this.level = "QUORUM";
+    const isAtQuorum = seen === undefined && this.raiseToQuorum(request.method !== "GET");
     const onResponse = (given: ReceivedResponse, node: string): void => {
       const response = isReset ? { ...given, headers: { ...given.headers, "murmur-reset": "true" } } : given;
+      // The client may have fallen back to another datacenter during the call.
+      this.datacenter = shared.knownNodes.nodes.find(({ url }) => url === node)?.datacenter ?? this.datacenter;
       this.onResponse(response);
       request.onResponse(response, node);
     };
-    const sent = seen ?? (isQuorum(this.level) ? "" : ALL_REPLICAS_TEXT);
+    const sent = seen ?? (isAtQuorum ? "" : ALL_REPLICAS_TEXT);
     sendKeyRequest(shared, { ...request, level: this.level, onResponse }, bounds, sent);
+  }
+
+  /** Returns whether the level of the request then includes all majorities that the session has used. */
+  private raiseToQuorum(isWrite: boolean): boolean {
+    const { level, quorums } = this;
+    const needed = quorums.readLevel(level);
+    if (!isWrite) {
+      if (isOne(level) || isQuorum(level)) this.level = needed;
+      return this.level === needed;
+    }
+    // The level that a node chooses for a write may be above a quorum.
+    if (level !== undefined && isOne(level) && needed === "QUORUM") this.level = needed;
+    return isQuorum(this.level) && String(this.level).toUpperCase() === String(needed).toUpperCase();
   }
 }
 

@@ -2,7 +2,7 @@
  * What a session has seen of each key (core/crdt/seen.ts). A token carries that to another process (token.ts).
  *
  * Keys are known by a hash of their address. One that has no room sets a bit in an overflow filter, which is a Bloom
- * filter with one hash. An unknown key whose bit is set may have been seen. It is read at QUORUM if the filter has only
+ * filter with one hash. An unknown key whose bit is set may have been seen. It is read at a quorum if the filter has only
  * keys that were on a quorum, and otherwise from all its replicas. Keys and filters are forgotten when their time is
  * over, so an old token is as good as none.
  */
@@ -25,7 +25,9 @@ import {
   type Remembered,
   TOKEN_CHARACTERS_MAX,
   type TokenContent,
+  withMajorities,
 } from "./token.js";
+import { USUAL_MAJORITIES, UsedMajorities, type UsedMajority } from "./used-majorities.js";
 
 /** One call of a session, with what the session had seen of the key when the call began. */
 export interface SessionCall extends Pick<Remembered, "seen" | "isOnQuorum"> {
@@ -50,6 +52,8 @@ const WRITTEN_KEY_BYTES_MAX = 480;
 const NOTHING: Readonly<Remembered> = { seen: "", isOnQuorum: true, untilMs: 0 };
 
 export class SeenKeys {
+  /** Whoever says that a response is on a quorum adds here on which. */
+  readonly majorities: UsedMajorities;
   /** The keys by their hashes, the one that was used last at the end. */
   private readonly keys = new Map<number, Remembered>();
   private filters: OverflowFilter[] = [];
@@ -63,13 +67,15 @@ export class SeenKeys {
     private readonly keysMax = KEYS_MAX,
     private readonly kind: SessionKind = "any",
   ) {
+    this.majorities = new UsedMajorities(wallMs);
     this.join(token);
   }
 
   /** Adds what a token has seen, before the first call. Throws a BadRequestError if the token is damaged. */
   join(token: string): void {
     if (token === "") return;
-    const { keys, filters } = this.contentOf(token);
+    const { keys, filters, majorities = usualMajoritiesOf({ keys, filters }) } = this.contentOf(token);
+    for (const majority of majorities) this.majorities.add([majority], majority.untilMs);
     const theirs = new Map(keys.toReversed());
     // A key that one side has may have overflowed at the other side, after a later write.
     const hashes = filters.length === 0 ? theirs.keys() : new Set([...this.keys.keys(), ...theirs.keys()]);
@@ -104,6 +110,10 @@ export class SeenKeys {
   }
 
   token(): string {
+    return withMajorities(this.tokenOfKeys(), this.majorities.live);
+  }
+
+  private tokenOfKeys(): string {
     if (this.kind === "writes") return encodeToken(this.contentWithin(WRITTEN_KEY_BYTES_MAX), 2);
     const token = encodeToken(this.contentWithin(KEY_BYTES_MAX), 1);
     if (token.length <= TOKEN_CHARACTERS_MAX) return token;
@@ -115,7 +125,7 @@ export class SeenKeys {
     return Math.ceil(this.wallMs() + this.ttlMs);
   }
 
-  /** A short token that stands for any writes at QUORUM until now: all keys have overflowed in it. */
+  /** A short token that stands for any writes at a quorum until now: all keys have overflowed in it. */
   tokenOfAnyWrites(): string {
     return encodeToken({ keys: [], filters: [fullFilter(this.untilMs)] }, 2);
   }
@@ -130,12 +140,13 @@ export class SeenKeys {
   }
 
   /** What a token has that is not forgotten yet. */
-  private contentOf(token: string): TokenContent {
+  private contentOf(token: string): TokenContent & { readonly majorities: readonly UsedMajority[] | undefined } {
     try {
-      const { keys, filters, hasLevels } = decodeToken(token);
+      const { keys, filters, hasLevels, majorities } = decodeToken(token);
       const nowMs = this.wallMs();
       const assumed = (this.kind === "writes" || (this.kind === "quorum" && !hasLevels)) && { isOnQuorum: true };
       return {
+        majorities,
         keys: keys.flatMap(([hash, key]): KeyEntry[] => (key.untilMs > nowMs ? [[hash, { ...key, ...assumed }]] : [])),
         filters: filters.flatMap((filter) => (filter.untilMs > nowMs ? { ...filter, ...assumed } : [])),
       };
@@ -168,6 +179,8 @@ export class SeenKeys {
     if (seen === "" && present === undefined && this.stateOf(hash, present).seen === "") return;
     const nowMs = this.wallMs();
     const untilMs = Math.max(Math.ceil(nowMs + this.ttlMs), present?.untilMs ?? 0);
+    // A read below a quorum renews a key that stays on the majorities of an earlier call.
+    if (isOnQuorum && this.kind !== "writes") this.majorities.renew(nowMs, untilMs);
     // Calls under way tell a change by a new object.
     const isSame = present?.isOnQuorum === isOnQuorum && isSameState(present.seen, seen) && present.untilMs > nowMs;
     // To move a key to the end costs more than all else here, so a busy one is moved once a second.
@@ -213,7 +226,14 @@ export class SeenKeys {
   }
 }
 
-/** Whether the session cannot name what it has seen of a key, but a read at QUORUM finds it. */
+/** The majorities of a token that names none. */
+function usualMajoritiesOf({ keys, filters }: TokenContent): UsedMajority[] {
+  const all = [...keys.flatMap(([, key]) => (key.seen === "" ? [] : key)), ...filters];
+  const untilMs = Math.max(0, ...all.map((each) => (each.isOnQuorum ? each.untilMs : 0)));
+  return USUAL_MAJORITIES.map((majority) => ({ ...majority, untilMs }));
+}
+
+/** Whether the session cannot name what it has seen of a key, but a read at a quorum finds it. */
 export function needsQuorum({ seen, isOnQuorum }: SessionCall): boolean {
   return isOnQuorum && seen === ALL_REPLICAS_TEXT;
 }

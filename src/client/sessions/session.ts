@@ -3,8 +3,8 @@
  * that with its next request for the key (request.ts), so that no node responds with an older state.
  *
  * Reads default to the level ONE, and writes to the level of their bucket. With `remember: 'all'`, it remembers both.
- * With `remember: 'writes'`, it remembers only writes, and makes them at a quorum at least. Any read at QUORUM then
- * includes them, so such a session can also offer listings, and fits into cookies (cookies.ts).
+ * With `remember: 'writes'`, it remembers only writes, and makes them at a quorum at least. Any read of that quorum
+ * then includes them (bucket-quorums.ts), so such a session can also offer listings, and fits into cookies (cookies.ts).
  */
 
 import { parseDurationMs } from "../../util/text.js";
@@ -22,8 +22,9 @@ import type { Consistency, SchemaOptions } from "../types/options.js";
 import { described, shown } from "../values/json.js";
 import { SchemaBucket } from "../values/schema.js";
 import { inMs } from "../values/temporal.js";
+import { BucketQuorums } from "./bucket-quorums.js";
 import { CookieOfWrites } from "./cookies.js";
-import { isQuorum, warnIfLowered, writeLevelOf } from "./levels.js";
+import { isAnyQuorum, isLocalQuorum, isQuorum, warnIfLowered } from "./levels.js";
 import { SessionRequest } from "./request.js";
 import { SESSION_TTL_MS, SeenKeys, type SessionKind } from "./seen-keys.js";
 import {
@@ -35,6 +36,7 @@ import {
   type WritesSession,
   type WritesSessionBucket,
 } from "./types.js";
+import { areUsual } from "./used-majorities.js";
 
 const TTL_MS_MAX = 365 * 24 * 3_600_000;
 
@@ -46,6 +48,7 @@ export class ClientSession implements WritesSession {
   private readonly seenKeys: SeenKeys;
   private readonly cookieOfWrites: CookieOfWrites;
   private readonly remembersOnlyWrites: boolean;
+  private readonly clientWriteLevel: Consistency | undefined;
   /** Only a session with a callback needs the context of its caller. */
   private readonly inContext: InContext | undefined;
 
@@ -62,7 +65,8 @@ export class ClientSession implements WritesSession {
     this.remembersOnlyWrites = remember === "writes";
     this.inContext = options.onReset && callersContext();
 
-    // A session of writes inherits the client's write level only if that level is a quorum.
+    // A session of writes inherits the client's write level only if that level is a quorum in every bucket.
+    this.clientWriteLevel = shared.levels.write;
     const inheritsWriteLevel = !this.remembersOnlyWrites || isQuorum(shared.levels.write);
     const levels = levelsOf(options, inheritsWriteLevel ? shared.levels : { read: shared.levels.read });
     this.shared = { ...shared, levels };
@@ -87,13 +91,18 @@ export class ClientSession implements WritesSession {
   ): WritesSessionBucket<Value, Input> {
     checkBucketOptions(options);
     const levels = levelsOf(options, this.shared.levels);
-    const shared = { ...this.shared, levels, session: this.beginRequest, writesAtQuorum: this.remembersOnlyWrites };
+    const { majorities } = this.seenKeys;
+    const quorums = new BucketQuorums(this.shared.knownNodes, majorities, name, levels.write ?? this.clientWriteLevel);
+    const session: ClientDeps["session"] = (address, isWrite, level) =>
+      this.beginRequest(quorums, address, isWrite, level);
+    const needsSettings = this.shared.needsSettings === true || !areUsual(majorities.live);
+    const shared = { ...this.shared, levels, session, needsSettings, writesAtQuorum: this.remembersOnlyWrites };
     const { schema } = options;
     const ordinary = schema === undefined ? new ClientBucket(shared, name, 0) : new SchemaBucket(shared, name, schema);
 
     const keyMethods = SESSION_CALLS.map((call) => [call, ordinary[call].bind(ordinary)]);
     const listCalls = this.remembersOnlyWrites ? LIST_CALLS : [];
-    const listMethods = listCalls.map((call) => [call, this.listMethod(name, call, levels.read)]);
+    const listMethods = listCalls.map((call) => [call, this.listMethod(name, call, quorums, levels.read)]);
     const bucket = { name, ...Object.fromEntries([...keyMethods, ...listMethods]) };
     SESSION_BUCKET_OBJECTS.add(bucket);
     return bucket;
@@ -122,10 +131,26 @@ export class ClientSession implements WritesSession {
   }
 
   /** Makes a method such as `keys` or `range`. It reads at a quorum by default, which has all the session's writes. */
-  private listMethod(name: string, call: (typeof LIST_CALLS)[number], level: Consistency | undefined): unknown {
+  private listMethod(
+    name: string,
+    call: (typeof LIST_CALLS)[number],
+    quorums: BucketQuorums,
+    level: Consistency | undefined,
+  ): unknown {
     return (...parameters: unknown[]): unknown => {
-      const levels = { read: isQuorum(level) ? level : "QUORUM" };
-      const bucket: Bucket = new ClientBucket({ ...this.shared, levels }, name, 0);
+      // Each request asks anew, because the session may write, or the client learn the cluster, between two pages.
+      const levels = {
+        get read() {
+          return quorums.readLevel(level);
+        },
+      };
+      const { knownNodes } = this.shared;
+      const needsSettings = knownNodes.localLevels.isTied || !areUsual(this.seenKeys.majorities.live);
+      const bucket: Bucket = new ClientBucket(
+        { ...this.shared, levels, localClientLevels: undefined, needsSettings },
+        name,
+        0,
+      );
       const { r, consistency } = Object(parameters.at(-1));
       const askedLevel = r ?? consistency ?? level;
       if (askedLevel === undefined) warnIfLowered(this.shared, name, "QUORUM");
@@ -134,22 +159,30 @@ export class ClientSession implements WritesSession {
   }
 
   /** The session's buckets call this for each request. `askedLevel` is the level that the application has chosen. */
-  private readonly beginRequest = (address: Address, isWrite: boolean, askedLevel?: Consistency): InSession => {
+  private beginRequest(
+    quorums: BucketQuorums,
+    address: Address,
+    isWrite: boolean,
+    askedLevel?: Consistency,
+  ): InSession {
     const { shared, remembersOnlyWrites } = this;
     const isQuorumWrite = isWrite && remembersOnlyWrites;
-    if (isQuorumWrite && !isQuorum(askedLevel ?? "QUORUM")) {
+    if (isQuorumWrite && !isQuorum(askedLevel ?? "QUORUM") && !isLocalQuorum(askedLevel)) {
       throw badRequest(
-        `a session with remember: 'writes' writes at QUORUM, EACH_QUORUM or ALL, not at ${shown(askedLevel)}; leave the level out, or write through db.bucket`,
+        `a session with remember: 'writes' writes at LOCAL_QUORUM, QUORUM, EACH_QUORUM or ALL, not at ${shown(askedLevel)}; leave the level out, or write through db.bucket`,
       );
     }
 
-    const level = askedLevel ?? (isWrite ? writeLevelOf(shared, address.bucket, isQuorumWrite) : undefined);
+    const level = askedLevel ?? (isWrite ? quorums.writeLevel(isQuorumWrite) : undefined);
     if (isWrite) checkLocalLevel(shared, address.bucket, "write", level);
     const call = this.seenKeys.begin(address);
-    return new SessionRequest(call, level, (seen, isAtQuorum, isReset) => {
+    return new SessionRequest(call, level, quorums, ({ seen, isReset, level: usedLevel, datacenter }) => {
+      const isKnownQuorum = datacenter === undefined ? isQuorum(usedLevel) : isAnyQuorum(usedLevel);
+      const isAtQuorum = remembersOnlyWrites ? isWrite : isKnownQuorum;
+      const majorities = isAtQuorum ? quorums.majoritiesOf(usedLevel, datacenter) : [];
       if (isWrite) {
         // A write may send only its own change. So a quorum has all that was seen only if it had the earlier state too.
-        call.onResponse(seen, (isAtQuorum || isQuorumWrite) && call.isOnQuorum);
+        call.onResponse(seen, isAtQuorum && call.isOnQuorum);
       } else if (!remembersOnlyWrites) {
         // A read repairs the replicas that it asks, so they have all that it returns.
         call.onResponse(seen, isAtQuorum);
@@ -158,11 +191,12 @@ export class ClientSession implements WritesSession {
         call.onResponse(seen, true);
       }
 
-      if (isQuorumWrite) this.cookieOfWrites.onWritten(address);
+      if (isAtQuorum) this.seenKeys.majorities.add(majorities, this.seenKeys.untilMs);
+      if (isQuorumWrite) this.cookieOfWrites.onWritten(address, majorities);
       if (askedLevel === undefined && !isWrite) warnIfLowered(shared, address.bucket, "ONE");
       if (isReset) this.inContext?.(() => this.options.onReset?.({ ...address, sort: address.sort }));
     });
-  };
+  }
 }
 
 function checkedTokens(given: SessionTokens): string[] {

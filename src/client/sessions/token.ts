@@ -6,8 +6,11 @@
  *     quorum filters  count u8, then for each: until varint | is full u8 | bits, unless it is full
  *     keys            for each, the newest first: hash u53 | until varint | length varint | what was seen
  *     group token     format u8, which is 3 | until varint | group u8 | checksum u32
+ *     local token     format u8, which is 4 | majorities | any other token, whose checksum covers all
+ *     majorities      count u8, then for each: until varint | is of local buckets u8 | name
  *
  * A group token is short for a quorum filter with the bits of all keys in one group. Cookies have such tokens.
+ * What is on a quorum is on a majority of all replicas, unless the token names its majorities (used-majorities.ts).
  *
  * A key whose `until` is 0 is a marker: its hash is 1 if the keys after it are on a quorum, and otherwise 0. Clients of
  * release 0.5.0 take a marker for an expired key, so they open every token of format 1. Their own tokens have no
@@ -17,6 +20,7 @@
 import { parseSeen } from "../../core/crdt/seen.js";
 import { MalformedBytes, Reader, setBit, Writer } from "../../util/bytes.js";
 import { hash128 } from "../../util/hash.js";
+import { areUsual, MAJORITIES_MAX, type UsedMajority } from "./used-majorities.js";
 
 export interface Remembered {
   /** What was seen, as the text that nodes take. */
@@ -52,6 +56,9 @@ const FILTER_BYTES = 512;
 const QUORUM_FILTER_BYTES = 128;
 const CHECKSUM_BYTES = 4;
 const GROUP_FORMAT = 3;
+const LOCAL_FORMAT = 4;
+/** The majorities come on top of `TOKEN_CHARACTERS_MAX`. Each takes about 15 characters, and with the longest name 100. */
+const MAJORITIES_CHARACTERS_MAX = 100 * MAJORITIES_MAX;
 /** Keys fall into so many groups by their hashes. The number divides that of a filter's bits, and is part of format 3. */
 const GROUPS = 32;
 
@@ -109,6 +116,15 @@ export function encodeGroupToken(group: number, untilMs: number): string {
   return textOf(new Writer().u8(GROUP_FORMAT).varint(untilMs).u8(group));
 }
 
+/** The token that names these majorities, if it has to. */
+export function withMajorities(token: string, majorities: readonly UsedMajority[]): string {
+  if (token === "" || areUsual(majorities)) return token;
+  const writer = new Writer().u8(LOCAL_FORMAT).u8(majorities.length);
+  for (const { untilMs, isOfLocalBuckets, name } of majorities)
+    writer.varint(untilMs).u8(Number(isOfLocalBuckets)).text(name);
+  return textOf(writer.raw(Buffer.from(token, "base64url").subarray(0, -CHECKSUM_BYTES)));
+}
+
 function textOf(writer: Writer): string {
   const content = writer.finish();
   return Buffer.concat([content, checksumOf(content)]).toString("base64url");
@@ -124,13 +140,31 @@ function writeMarker(writer: Writer, isOnQuorum: boolean): void {
   writer.u53(Number(isOnQuorum)).varint(0).varint(0);
 }
 
-/** Throws MalformedBytes. Without `hasLevels` the token is of release 0.5.0, and does not say what is on a quorum. */
-export function decodeToken(token: string): TokenContent & { readonly hasLevels: boolean } {
-  if (token.length > TOKEN_CHARACTERS_MAX) throw new MalformedBytes("it is too long");
+/** Without `hasLevels` the token is of release 0.5.0, and does not say what is on a quorum. */
+type Decoded = TokenContent & { readonly hasLevels: boolean };
+
+/** Throws MalformedBytes. */
+export function decodeToken(token: string): Decoded & { readonly majorities: readonly UsedMajority[] | undefined } {
+  if (token.length > TOKEN_CHARACTERS_MAX + MAJORITIES_CHARACTERS_MAX) throw new MalformedBytes("it is too long");
   const bytes = Buffer.from(token, "base64url");
   const content = bytes.subarray(0, -CHECKSUM_BYTES);
   if (!bytes.subarray(-CHECKSUM_BYTES).equals(checksumOf(content))) throw new MalformedBytes("it was cut or changed");
   const reader = new Reader(content);
+  const majorities = reader.skipIf(LOCAL_FORMAT) ? readMajorities(reader) : undefined;
+  return { ...readContent(reader), majorities };
+}
+
+function readMajorities(reader: Reader): UsedMajority[] {
+  const length = reader.u8();
+  if (length > MAJORITIES_MAX) throw new MalformedBytes("it has too many parts");
+  return Array.from({ length }, () => ({
+    untilMs: reader.varint(),
+    isOfLocalBuckets: reader.u8() === 1,
+    name: reader.text(),
+  }));
+}
+
+function readContent(reader: Reader): Decoded {
   const format = reader.u8();
   if (format === GROUP_FORMAT) return { keys: [], filters: [readGroupFilter(reader)], hasLevels: true };
   if (format !== 1 && format !== 2) throw new MalformedBytes("a later release has made it");

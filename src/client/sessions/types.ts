@@ -27,7 +27,7 @@ export const SESSION_CALLS = [
   "field",
 ] as const;
 
-/** The calls about many keys or cells, which a session with `remember: 'writes'` makes at QUORUM. */
+/** The calls about many keys or cells, which a session with `remember: 'writes'` makes at a quorum. */
 export const LIST_CALLS = [
   "getMany",
   "keys",
@@ -60,7 +60,7 @@ export type WritesSessionBucket<Value = unknown, Input = Value> = Pick<
  */
 export interface SessionOptions extends LevelOptions {
   /**
-   * What the token holds. With `writes`, lists use `QUORUM`, writes use at least that, and no read needs more than a quorum.
+   * What the token holds. With `writes`, lists use a quorum, writes use at least that, and no read needs more.
    * Default: `all`, which has the reads too.
    */
   readonly remember?: "all" | "writes" | undefined;

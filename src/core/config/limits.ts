@@ -398,8 +398,11 @@ export const LEVEL_NAMES = [
   "EACH_QUORUM",
 ] as const;
 
-/** A consistency level: how many replicas must respond to a request. A number is a count of replicas. */
-export type Level = (typeof LEVEL_NAMES)[number] | number;
+/**
+ * A consistency level: how many replicas must respond to a request. A number is a count of replicas. For
+ * `QUORUM_IN`, see core/ring/majorities.ts.
+ */
+export type Level = (typeof LEVEL_NAMES)[number] | `QUORUM_IN:${string}` | number;
 
 /** The levels that a read may have: all but ANY, because a hint cannot serve a read. */
 export const READ_LEVEL_NAMES: readonly (typeof LEVEL_NAMES)[number][] = LEVEL_NAMES.filter((name) => name !== "ANY");

@@ -47,7 +47,8 @@ export function read(deps: CoordinatorDeps, request: ReadRequest, done: (outcome
       topologyVersion !== deps.ring.topologyVersion && deps.latticeOf(request.bucket) === converted;
     if (!mayHaveSwitched || !found.ok) return done(outcomeOf(deps, request, found));
     // The bucket may have been agreed at other nodes when this read began, and then the records alone do not tell.
-    read(deps, { ...request, timeoutMs: timeLeftMs(startedMs + request.timeoutMs, deps.clock.nowMs()) }, done);
+    const level = request.level === "LOCAL_QUORUM" ? "QUORUM" : request.level;
+    read(deps, { ...request, level, timeoutMs: timeLeftMs(startedMs + request.timeoutMs, deps.clock.nowMs()) }, done);
   });
 }
 

@@ -17,6 +17,8 @@ export interface ChangesRequest {
   readonly key?: Uint8Array | undefined;
   /** A Bloom filter (util/bloom-filter.ts). The changes of keys that it does not pass may be left out. */
   readonly wantedKeys?: Uint8Array | undefined;
+  /** Whether the reader asks the nodes of any datacenter, so that its keys are read at QUORUM in every bucket. */
+  readonly isRoaming?: boolean | undefined;
   /** The most changes on the page. It is at least 1. */
   readonly limit: number;
   /** How long to wait for a first change, in milliseconds. The outcome comes within this time plus `timeoutMs`. */
@@ -27,7 +29,7 @@ export interface ChangesRequest {
 }
 
 export type FeedChange =
-  /** A key or cell as a read at QUORUM has found it. A view without contents means that it is deleted or has expired. */
+  /** A key or cell as a read at a quorum has found it. A view without contents means that it is deleted or has expired. */
   | { readonly kind: "state"; readonly key: Uint8Array; readonly sort: Uint8Array | undefined; readonly view: View }
   /**
    * The cells of a key with `from` <= sort key < `to` were cleared; without `to`, all from `from` on. The cells that are
@@ -49,6 +51,8 @@ export interface ChangesPage {
   readonly markMs: number;
   /** Whether more changes may be waiting already, also at a node that is up but could not be read. */
   readonly hasMore: boolean;
+  /** The datacenters that are down and may have further writes, if the reader has all changes of the others. */
+  readonly unreachable?: readonly string[];
 }
 
 /** Why there is no page. Unlike after a failure, it is of no use to ask again at once with the same cursor. */

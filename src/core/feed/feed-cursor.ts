@@ -9,14 +9,14 @@
  * from the mark on, make up for it, unless the mark is below the horizon (core/replica/horizon.ts).
  */
 
-import { asBuffer, equalBytes, MalformedBytes, Reader, utf8, Writer, wordAt } from "../../util/bytes.js";
+import { asBuffer, equalBytes, MalformedBytes, NO_BYTES, Reader, utf8, Writer, wordAt } from "../../util/bytes.js";
 import { hash128 } from "../../util/hash.js";
 import type { NodeId } from "../ports.js";
 import { isAtRest } from "../replica/tombstones.js";
 import { publicNameOf } from "../ring/generations.js";
 import type { Topology } from "../ring/topology.js";
 import { type JournalPage, type KeyFilter, keyBytes, sortRange } from "../rpc/feed-messages.js";
-import { added, bool, list, optional, struct, type TypeOf, u32, u53, u64 } from "../rpc/fields.js";
+import { added, bool, list, optional, struct, type TypeOf, text, u32, u53, u64 } from "../rpc/fields.js";
 
 const mark = struct({
   timeUs: u53,
@@ -51,6 +51,8 @@ const cursor = struct({
   survivors: optional(struct({ key: keyBytes, range: sortRange })),
   /** The cursors of releases up to 0.11.0 lack this. */
   selection: added(selection),
+  /** The majorities that have the delivered states (feed-majorities.ts). Without this, it is one of all replicas. */
+  majorities: added(list(struct({ name: text, usedUs: u53 }))),
 });
 
 export type Cursor = TypeOf<typeof cursor>;
@@ -73,13 +75,15 @@ const CHECKSUM_BYTES = 6;
 /** The text of a cursor. Its checksum covers the bucket, so that the cursor of another bucket is refused. */
 export function textOfCursor(bucket: string, value: Cursor): string {
   const writer = new Writer().u8(FORMAT);
-  cursor.write(writer, value);
+  // An added field can be left out only with all that follow it.
+  const selected = value.selection ?? (value.majorities && selectionOf({ prefix: NO_BYTES, isWholeKey: false }));
+  cursor.write(writer, { ...value, selection: selected });
   return asBuffer(writer.raw(checksumOf(bucket, writer.finish())).finish()).toString("base64url");
 }
 
 /** The cursor in a text, or undefined if that is no cursor of this bucket. */
-export function cursorIn(bucket: string, text: string): Cursor | undefined {
-  const bytes = Buffer.from(text, "base64url");
+export function cursorIn(bucket: string, given: string): Cursor | undefined {
+  const bytes = Buffer.from(given, "base64url");
   const content = bytes.subarray(0, -CHECKSUM_BYTES);
   if (content[0] !== FORMAT || !equalBytes(bytes.subarray(content.length), checksumOf(bucket, content)))
     return undefined;
@@ -107,9 +111,12 @@ export function isWiderThan({ selection: known }: Cursor, { prefix, isWholeKey }
 }
 
 /** The cursor of a reader that has got a page with this filter. */
-export function withSelection(before: Cursor, { prefix, isWholeKey }: KeyFilter): Cursor {
-  const selected = { isWholeKey, prefixBytes: prefix.length, prefixHash: prefixHashOf(prefix) };
-  return { ...before, selection: prefix.length === 0 ? undefined : selected };
+export function withSelection(before: Cursor, filter: KeyFilter): Cursor {
+  return { ...before, selection: filter.prefix.length === 0 ? undefined : selectionOf(filter) };
+}
+
+function selectionOf({ prefix, isWholeKey }: KeyFilter): TypeOf<typeof selection> {
+  return { isWholeKey, prefixBytes: prefix.length, prefixHash: prefixHashOf(prefix) };
 }
 
 function prefixHashOf(prefix: Uint8Array): number {
@@ -127,7 +134,8 @@ export function firstCursor(feed: number, round: Round): Cursor {
     return { node: hashOf(node), incarnation, position: head, goal: undefined };
   });
   const layout = round.topology.old.version;
-  return { feed, layout, mark: markOf(round), isChanged: false, goal: undefined, places, survivors: undefined };
+  const open = { isChanged: false, goal: undefined, survivors: undefined };
+  return { feed, layout, mark: markOf(round), places, ...open, majorities: [] };
 }
 
 /** Whether the reader may have missed a change that no present journal has. `skewUs` is how far clocks may differ. */

@@ -1,16 +1,16 @@
 /**
  * From the entries of all journals to the changes of one page: chooses the keys, and reads each of them once.
  *
- * A key is read at QUORUM, so it never goes back. The states that came with its entries join that read: a write at ONE
- * may be nowhere else, and its entry will not come again. Mostly they are equal and from a majority, and then they are
- * the read.
+ * A key is read at the majorities of the cursor (feed-majorities.ts), so it never goes back. The states that came with
+ * its entries join that read: a write at ONE, or of another datacenter, may be on none of those replicas yet, and its
+ * entry will not come again. Mostly they are equal and from enough replicas, and then they are the read.
  */
 
 import { bytesToMapKey, compareBytes, equalBytes, MalformedBytes, NO_BYTES } from "../../util/bytes.js";
 import { batch } from "../coordinator/batching/batch.js";
 import { type CoordinatorDeps, isAgreed } from "../coordinator/deps.js";
-import { locate } from "../coordinator/locate.js";
-import { quorumOf } from "../coordinator/quorum.js";
+import { hereOf, locate } from "../coordinator/locate.js";
+import { planFor } from "../coordinator/quorum.js";
 import { read } from "../coordinator/read.js";
 import type { Failure, ReadOutcome, ReadRequest } from "../coordinator/requests.js";
 import type { View } from "../crdt/lattice.js";
@@ -48,7 +48,8 @@ interface ClearItem {
   readonly cleared: SortRange;
 }
 
-type PageRequest = Pick<ChangesRequest, "bucket" | "limit" | "timeoutMs" | "hedge" | "allowance">;
+type PageRequest = Pick<ChangesRequest, "bucket" | "limit" | "timeoutMs" | "hedge" | "allowance"> &
+  Pick<ReadRequest, "level">;
 
 /** Reads the next changes of a round. It must be called in the turn in which the round has ended. */
 export function deliver(
@@ -59,7 +60,7 @@ export function deliver(
 ): void {
   const byItem = changedIn(round);
   const chosen = choose(round, byItem, request.limit, deps.limits.batchAnswerBytesMax);
-  for (const changed of chosen) changed.view = viewOfEqualResponses(deps, request.bucket, changed);
+  for (const changed of chosen) changed.view = viewOfEqualResponses(deps, request, changed);
   const unread = chosen.filter(({ view }) => view === undefined);
   deps.meter.count("murmur_feed_keys_read_total", { from: "journals" }, chosen.length - unread.length);
   deps.meter.count("murmur_feed_keys_read_total", { from: "replicas" }, unread.length);
@@ -148,13 +149,13 @@ function choose(round: Round, byItem: Map<JournalItem, Changed>, countMax: numbe
 }
 
 /**
- * The result of a read at QUORUM, if the responses that came with the entries are one already. A response counts only
+ * The result of a read at the level, if the responses that came with the entries are one already. A response counts only
  * if its node was ready when it read the record. In an agreed bucket none does, because a decided state may be in no
  * record yet.
  */
 function viewOfEqualResponses(
   deps: CoordinatorDeps,
-  bucket: string,
+  { bucket, level }: PageRequest,
   { key, sort, responses }: Changed,
 ): View | undefined {
   const [first] = responses.values();
@@ -162,8 +163,12 @@ function viewOfEqualResponses(
   if (state === undefined || isAgreed(deps, bucket)) return undefined;
   for (const response of responses.values()) if (!equalBytes(response.state ?? NO_BYTES, state)) return undefined;
   const { replicas, otherLayoutReplicas } = locate(deps, { bucket, key, sort });
-  const holders = replicas.filter(({ node }) => responses.get(node)?.isReady === true);
-  if (otherLayoutReplicas !== undefined || holders.length < quorumOf(replicas.length)) return undefined;
+  const plan = planFor(level, replicas, hereOf(deps));
+  if (otherLayoutReplicas !== undefined || !plan.ok) return undefined;
+  for (const group of plan.groups) {
+    const holders = group.replicas.filter(({ node }) => responses.get(node)?.isReady === true);
+    if (holders.length < group.needed) return undefined;
+  }
   const lattice = deps.latticeOf(bucket);
   const decoded = decodedUnlessMalformed(lattice, state);
   return decoded && lattice.view(decoded.state, deps.hybridClock.nowMs());
@@ -180,12 +185,12 @@ function decodedUnlessMalformed(lattice: AnyLattice, bytes: Uint8Array): { reado
 }
 
 function readOf(deps: CoordinatorDeps, request: PageRequest, changed: Changed, readAtUs: number): ReadRequest {
-  const { bucket, timeoutMs, hedge, allowance } = request;
+  const { bucket, level, timeoutMs, hedge, allowance } = request;
   const { key, sort, responses } = changed;
   const states = [...(isAgreed(deps, bucket) ? [] : responses.values())].flatMap(({ state, isReady }) => {
     const decoded = state && decodedUnlessMalformed(deps.latticeOf(bucket), state);
     return decoded === undefined ? [] : { state: decoded.state, isReady };
   });
   const known = { states, readAtUs };
-  return { bucket, key, sort, level: "QUORUM", timeoutMs, hedge, readRepair: true, known, allowance };
+  return { bucket, key, sort, level, timeoutMs, hedge, readRepair: true, known, allowance };
 }

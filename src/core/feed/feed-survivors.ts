@@ -7,6 +7,7 @@
 
 import { compareBytes, equalBytes } from "../../util/bytes.js";
 import type { RequestTime } from "../../util/request-time.js";
+import type { Level } from "../config/limits.js";
 import type { CoordinatorDeps } from "../coordinator/deps.js";
 import type { Failed } from "../coordinator/requests.js";
 import { range } from "../coordinator/rows/range.js";
@@ -20,6 +21,7 @@ type Survivors = NonNullable<Cursor["survivors"]>;
 type StateChange = Extract<FeedChange, { kind: "state" }>;
 
 export interface FillRequest extends Pick<ChangesRequest, "bucket" | "limit" | "hedge" | "allowance"> {
+  readonly level: Level;
   /** The time for all reads. */
   readonly time: RequestTime;
 }
@@ -40,12 +42,12 @@ const RANGES_AT_ONCE_MAX = 32;
 /** Reads the first cells of a cleared range, at most `limit`. */
 export function readSurvivors(
   deps: CoordinatorDeps,
-  { bucket, limit, hedge, time, allowance }: FillRequest,
+  { bucket, level, limit, hedge, time, allowance }: FillRequest,
   { key, range: { from, to } }: Survivors,
   done: (outcome: SurvivorsOutcome) => void,
 ): void {
   const bounds = { key, from: from.length > 0 ? from : undefined, to: endOf(to) };
-  const how = { level: "QUORUM", timeoutMs: time.remainingMs, hedge, allowance, readRepair: true } as const;
+  const how = { level, timeoutMs: time.remainingMs, hedge, allowance, readRepair: true } as const;
   range(deps, { bucket, ...bounds, cellsMax: limit, ...how }, (outcome) => {
     if (!outcome.ok) return done(outcome);
     const cells = outcome.cells.map(({ sort, view }): StateChange => ({ kind: "state", key, sort, view }));

@@ -76,7 +76,12 @@ export class JournalUpkeep implements Job {
 
   /** Whether the feeds allow the collection of this record's tombstone now. */
   mayCollect(storageKey: Uint8Array): boolean {
-    return !this.deps.journals.concerns(bucketIn(storageKey)) || this.collectionHold.isOver;
+    return !this.deps.journals.concerns(bucketIn(storageKey)) || this.isCalm;
+  }
+
+  /** Whether all members are up and ready, and have been so for as long as their outages lasted. */
+  get isCalm(): boolean {
+    return this.collectionHold.isOver;
   }
 
   nextReads(): Read[] {

@@ -39,5 +39,6 @@ export function openFeeds(core: DynamoCore): FeedDeps {
   const { many, lists, everyNode } = coordinators;
   core.derived.add(journals);
   journals.follow();
-  return { journals, responses, upkeep, readers: new Feeds({ many, lists, everyNode, ring }) };
+  const readers = new Feeds({ many, lists, everyNode, ring, config, isCalm: () => upkeep.isCalm });
+  return { journals, responses, upkeep, readers };
 }

@@ -24,6 +24,7 @@ import { type BeginPiece, SLICE_WEIGHT, type Slicing } from "../coordinator/slic
 import type { WaitingClient } from "../coordinator/waiting-client.js";
 import { LATELY_MS } from "../jobs/client-activity.js";
 import type { Cancel, Clock, Meter } from "../ports.js";
+import { kindOfLevel } from "../ring/majorities.js";
 import type { BackgroundRequest } from "./background-queue.js";
 import {
   ALONE,
@@ -251,7 +252,7 @@ export class RequestQueue {
 
   /** The levels that are numbers share one queue, since clients may name any number. */
   at(level: Level): LevelQueue {
-    const name = typeof level === "number" ? "number" : level;
+    const name = typeof level === "number" ? "number" : kindOfLevel(level);
     return this.levels.getOrInsertComputed(name, () => new LevelQueue(this.deps, this));
   }
 

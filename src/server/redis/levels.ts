@@ -5,6 +5,7 @@
 import { type BucketConfig, replicationFactor } from "../../core/config/cluster.js";
 import { LEVEL_NAMES, type Level } from "../../core/config/limits.js";
 import { quorumOf } from "../../core/coordinator/quorum.js";
+import { isMajoritiesLevel } from "../../core/ring/majorities.js";
 import type { Edge } from "../edge/edge.js";
 import { quoted, Refusal } from "./reply.js";
 
@@ -49,7 +50,7 @@ export function replicasAt(level: Level, { replication, isAgreed }: BucketConfig
   const replicas = replicationFactor(replication);
   if (isAgreed || level === "QUORUM") return quorumOf(replicas);
   if (typeof level === "number") return level;
-  if (level === "LOCAL_QUORUM" || level === "EACH_QUORUM") {
+  if (level === "LOCAL_QUORUM" || level === "EACH_QUORUM" || isMajoritiesLevel(level)) {
     return quorumOf(typeof replication === "number" ? replicas : Math.min(...Object.values(replication)));
   }
   return { ALL: replicas, THREE: 3, TWO: 2, ONE: 1, LOCAL_ONE: 1, ANY: 1 }[level];

@@ -95,3 +95,24 @@ test("the read before a write sees every write that it has to replace: those of 
   assert.deepEqual(before("LOCAL_ONE", "LOCAL_QUORUM"), ["LOCAL_QUORUM", "LOCAL_QUORUM"]);
   assert.equal(readLevelBefore("THREE", 3), 3);
 });
+
+test("a level that names majorities needs these, and one of all replicas for a name without any", () => {
+  const replicas = ["us1", "us2", "us3", "eu1", "eu2", "eu3", "ap1"].map((node) => ({
+    node,
+    datacenter: node.slice(0, 2),
+    alive: true,
+    avoided: false,
+  }));
+  const groupsAt = (names: string) => {
+    const plan = planFor(`QUORUM_IN:${names}`, replicas, { self: "us1", datacenter: "us" });
+    return plan.ok && plan.groups.map((group) => `${group.needed} of ${group.replicas.length}`).join(", ");
+  };
+  assert.deepEqual(["eu", "ap,us", "*,us", "gone,us", "*,eu,us", "*"].map(groupsAt), [
+    "2 of 3",
+    "2 of 3, 1 of 1",
+    "2 of 3, 2 of 4",
+    "2 of 3, 2 of 4",
+    "2 of 3, 2 of 3",
+    "4 of 7",
+  ]);
+});

@@ -8,9 +8,12 @@ const RESPONSES = "core/feed/journal-responses.js";
 const CURSOR = "core/feed/feed-cursor.js";
 const JOURNALS = "core/feed/journals.js";
 const PAGE = "core/feed/feed-page.js";
+const MAJORITIES = "core/feed/feed-majorities.js";
+const REACH = "core/feed/feed-reach.js";
 const UPKEEP = "core/feed/journal-upkeep.js";
 
 const FAULTS = "core/feed/feed-faults.test";
+const DATACENTERS = "core/feed/feed-datacenters.test";
 const CLEARS = "core/feed/feed-clears.test";
 const PAGES = "core/feed/feed.test";
 
@@ -72,8 +75,8 @@ export const FEED_MUTANTS: readonly DirectedMutant[] = [
   },
   {
     name: "feed-from-one-replica",
-    defect: "a key is taken from the node with the entry, and not read at QUORUM",
-    edits: [{ file: PAGE, find: "holders.length < quorumOf(replicas.length)", replace: "false" }],
+    defect: "a key is taken from the node with the entry, and not read at a quorum",
+    edits: [{ file: PAGE, find: "holders.length < group.needed", replace: "false" }],
     killedBy: [FAULTS, "the entry of an earlier value comes late"],
   },
   {
@@ -201,5 +204,41 @@ export const FEED_MUTANTS: readonly DirectedMutant[] = [
     defect: "the mark of a cursor moves while the survivors of a clear are still to come",
     edits: [{ file: CURSOR, find: " || survivors !== undefined", replace: "" }],
     killedBy: [CLEARS, "survivors follow a clear"],
+  },
+  {
+    name: "feed-forgets-earlier-datacenter",
+    defect: "after a move, keys are read in the new datacenter alone",
+    edits: [{ file: MAJORITIES, find: "usedUs >= spreadBeforeUs", replace: "false" }],
+    killedBy: [DATACENTERS, "after a move no key goes back"],
+  },
+  {
+    name: "feed-forgets-during-outage",
+    defect: "an earlier datacenter is forgotten while it is cut off",
+    edits: [{ file: REACH, find: "this.deps.isCalm()", replace: "true" }],
+    killedBy: [DATACENTERS, "not during an outage"],
+  },
+  {
+    name: "feed-forgets-global-majority",
+    defect: "a cursor of the previous release is read at the local majority alone",
+    edits: [{ file: MAJORITIES, find: "[{ name: ALL_DATACENTERS, usedUs: nowUs }]", replace: "[]" }],
+    killedBy: [DATACENTERS, "of the previous release"],
+  },
+  {
+    name: "feed-local-before-upgrade",
+    defect: "a cursor becomes local while nodes would drop its majorities",
+    edits: [{ file: REACH, find: "many.clusterVersion.has(13)", replace: "true" }],
+    killedBy: [DATACENTERS, "of the previous release"],
+  },
+  {
+    name: "feed-ends-without-datacenter",
+    defect: "a reader has caught up although a datacenter is cut off",
+    edits: [{ file: "core/feed/feed.js", find: " || this.unreachable.length > 0", replace: "" }],
+    killedBy: [DATACENTERS, "does not claim to have caught up"],
+  },
+  {
+    name: "feed-counts-far-journals",
+    defect: "equal states in other datacenters stand for the read of the local majority",
+    edits: [{ file: PAGE, find: "planFor(level, ", replace: 'planFor("QUORUM", ' }],
+    killedBy: [DATACENTERS, "reaches the local majority"],
   },
 ];

@@ -31,6 +31,18 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
     "",
   ),
   {
+    name: "session-token-without-majorities",
+    defect: "a token does not say in which datacenters its session has written",
+    edits: [{ file: "client/sessions/token.js", find: "areUsual(majorities)", replace: "true" }],
+    killedBy: ["client/seen-keys.test", "names the majorities"],
+  },
+  {
+    name: "local-read-of-agreed-bucket",
+    defect: "one datacenter serves a read of an agreed bucket at LOCAL_QUORUM",
+    edits: [{ file: "core/coordinator/requests.js", find: "!isAgreed(deps, bucket)", replace: "true" }],
+    killedBy: ["core/agreement/agreed.test", "no read at LOCAL_QUORUM"],
+  },
+  {
     name: "session-write-without-state",
     defect: "the owner that makes a session's change is not given what the session has seen",
     edits: [{ file: SESSIONS, find: "follows: isKnown ? found : undefined", replace: "follows: undefined" }],

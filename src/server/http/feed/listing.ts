@@ -15,6 +15,8 @@ import type { Failed, ReadOutcome, ReadRequest } from "../../../core/coordinator
 import type { RangeOutcome } from "../../../core/coordinator/rows/range.js";
 import { hasValue } from "../../../core/crdt/lattice.js";
 import type { FeedChange } from "../../../core/feed/feed-api.js";
+import { cursorIn } from "../../../core/feed/feed-cursor.js";
+import { levelOfCursor } from "../../../core/feed/feed-majorities.js";
 import { orderedToken } from "../../../core/replica/storage-keys.js";
 import { equalBytes } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";
@@ -51,10 +53,11 @@ export async function readListingPage(
   exchange: Exchange,
   bucket: string,
   { key, prefix, keysMax, timeoutMs, hedge }: KeyQuery,
-  after: ListPosition | undefined,
+  { feedCursor, after }: Listing,
 ): Promise<Listed | Failed> {
   const { edge } = exchange;
-  const reading = { bucket, level: "QUORUM", hedge, timeoutMs } as const;
+  // The feed reads at this level too, so no listed key goes back.
+  const reading = { bucket, level: levelOfCursor(cursorIn(bucket, feedCursor)), hedge, timeoutMs };
   if (key !== undefined) {
     const request = { ...reading, key, readRepair: true };
     return edge.bucket(bucket).cells === undefined

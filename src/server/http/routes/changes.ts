@@ -13,6 +13,8 @@ import { CHANGE_PAGE, type ChangePageResponse, type ChangeResponse } from "../..
 import { wrappedType } from "../../../api/value-json.js";
 import type { Failed } from "../../../core/coordinator/requests.js";
 import type { ChangesOutcome, ChangesPage, ChangesRefusal, ChangesRequest } from "../../../core/feed/feed-api.js";
+import { cursorIn } from "../../../core/feed/feed-cursor.js";
+import { levelOfCursor } from "../../../core/feed/feed-majorities.js";
 import { BLOOM_BYTES_MAX } from "../../../util/bloom-filter.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
 import type { Complete } from "../../edge/complete.js";
@@ -39,6 +41,8 @@ interface ChangesCall {
   readonly query: KeyQuery;
   readonly wantedKeys: Uint8Array | undefined;
 }
+
+const PREFERS_ANY_DATACENTER = /(^|,)\s*any-datacenter\s*(,|;|$)/i;
 
 export const GET_CHANGES: DataRoute<string> = {
   method: "GET",
@@ -135,12 +139,13 @@ function follow(call: ChangesCall, after: string | undefined): Promise<ChangesOu
   const { edge, request, response, bucket, query, wantedKeys } = call;
   const { prefix, key, keysMax: limit, timeoutMs, hedge } = query;
   const waitMs = edge.draining || response.destroyed || request.socket.readableEnded ? 0 : query.waitMs;
+  const isRoaming = PREFERS_ANY_DATACENTER.test(String(request.headers.prefer ?? ""));
   const onLeft = () => edge.waitingReaders.get(response)?.();
   response.once("close", onLeft);
   // A connection stays open when its client has ended its side, so that is all that a client's leaving may show.
   const socket = request instanceof FramedRequest ? undefined : request.socket.once("end", onLeft);
   const outcome = new Promise<ChangesOutcome>((resolve) => {
-    const asked = { bucket, after, prefix, key, wantedKeys, limit, waitMs, timeoutMs, hedge };
+    const asked = { bucket, after, prefix, key, wantedKeys, isRoaming, limit, waitMs, timeoutMs, hedge };
     const endWait = edge.reads.changes(asked satisfies Complete<ChangesRequest, "allowance">, resolve);
     edge.waitingReaders.set(response, endWait);
   });
@@ -154,8 +159,7 @@ async function listingPageOf(call: ChangesCall, listing: Listing): Promise<Chang
   const { exchange, edge, bucket, query } = call;
   const startedMs = performance.now();
   const listed =
-    exchange.reserve() ??
-    (await readListingPage(exchange, bucket, query, listing.after).finally(() => exchange.release()));
+    exchange.reserve() ?? (await readListingPage(exchange, bucket, query, listing).finally(() => exchange.release()));
   if (listed instanceof Problem) return listed;
   edge.time("list", bucket, startAfterWait(startedMs, exchange.background));
   if (!listed.ok) return problemIn(bucket, listed);
@@ -167,11 +171,16 @@ async function listingPageOf(call: ChangesCall, listing: Listing): Promise<Chang
 function pageJson(
   { edge, bucket }: ChangesCall,
   changes: ChangeResponse[],
-  { next, markMs, hasMore }: Pick<ChangesPage, "next" | "markMs" | "hasMore">,
+  { next, markMs, hasMore, unreachable }: Pick<ChangesPage, "next" | "markMs" | "hasMore"> & Partial<ChangesPage>,
 ): ChangePageResponse {
   const lagMs = Math.max(0, Math.round(edge.wallMs() - markMs));
   const type = wrappedType(edge.bucket(bucket));
-  return { changes, next, hasMore, markAt: new Date(markMs).toISOString(), lagMs, type };
+  const level = levelOfCursor(cursorIn(bucket, listingIn(bucket, next)?.feedCursor ?? next));
+  const inDatacenters = {
+    level: level === "QUORUM" ? undefined : level,
+    unreachable: unreachable?.length ? [...unreachable] : undefined,
+  };
+  return { changes, next, hasMore, markAt: new Date(markMs).toISOString(), lagMs, type, ...inDatacenters };
 }
 
 function problemIn(bucket: string, outcome: ChangesRefusal | Failed): Problem {
