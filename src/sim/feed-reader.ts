@@ -1,16 +1,20 @@
 /**
  * A reader of a bucket's feed in a simulated cluster. It keeps a mirror (checkers/feed-mirror.ts) through whichever
  * node responds. Now and then it stays away, or goes back to an earlier cursor as after a restart of its own. When its
- * cursor has expired, it reads all keys again.
+ * cursor has expired, it reads all keys again. Where the bucket writes at a local level, it keeps to one datacenter, and
+ * moves now and then.
  */
 
+import type { BucketConfig } from "../core/config/cluster.js";
 import type { ChangesOutcome, ChangesPage } from "../core/feed/feed-api.js";
 import { cursorIn } from "../core/feed/feed-cursor.js";
+import { levelOfCursor } from "../core/feed/feed-majorities.js";
+import { RECORDS_BEFORE_FEED } from "../core/feed/journals.js";
 import type { NodeId } from "../core/ports.js";
 import { BackgroundRequest } from "../core/queue/background-queue.js";
 import { NO_BYTES, utf8 } from "../util/bytes.js";
 import { between, happens, pick, shuffled } from "../util/seeded-random.js";
-import { isOfDroppedBucket, mayExpire } from "./checkers/feed-expiry.js";
+import { isOfDroppedBucket, mayExpire, Rebuilds } from "./checkers/feed-expiry.js";
 import { type Cell, FeedMirror } from "./checkers/feed-mirror.js";
 import type { ClientHost } from "./client-host.js";
 import type { FeedReading, Script } from "./script/script.js";
@@ -20,11 +24,18 @@ export const CLEAR_DELIVERED = "a feed delivered a clear";
 
 const TIMEOUT_MS = 2000;
 const RETRY_AFTER_MS = 100;
+/** The chance that a reader which keeps to a datacenter sends a request to any node, and stays there. */
+const MOVE_CHANCE = 0.02;
 /** The most keys in one batch of a listing. */
 const LISTED_MAX = 50;
 
 /** The most buckets of one run that have a reader. */
 const READERS_MAX = 3;
+
+/** The settings of all buckets in a run with feeds. Other clients name their levels, so only the feeds follow these. */
+export function feedSettings({ isLocal }: FeedReading): Partial<BucketConfig> {
+  return isLocal ? { feed: true, consistency: { read: "LOCAL_QUORUM", write: "LOCAL_QUORUM" } } : { feed: true };
+}
 
 /** Starts the readers of a run, for some of its buckets. */
 export function startFeedReaders(host: ClientHost, script: Script): FeedReader[] {
@@ -45,10 +56,12 @@ export class FeedReader {
   /** The cells that are still to be read since the first cursor was taken. */
   private unlisted: Cell[] = [];
   private markMs = 0;
+  private datacenter: string | undefined;
   private isCalm = false;
   /** The first members that have not heard of the feed yet. Each ends the cursors that were taken before it does. */
   private unaware: readonly NodeId[];
   private lastUnawareMs = 0;
+  private readonly rebuilds: Rebuilds;
 
   constructor(
     private readonly host: ClientHost,
@@ -57,12 +70,15 @@ export class FeedReader {
   ) {
     this.prefix = happens(host.random, 0.2) ? utf8(bucket.startsWith("row") ? "row 1" : "key 1") : NO_BYTES;
     this.unaware = host.cluster.members;
+    this.rebuilds = new Rebuilds(host.cluster);
     this.next(0);
   }
 
-  /** A new disk has heard of the feed only now, and has records already. That may end the cursor. */
-  onRecordsBeforeFeed(): void {
-    this.lastUnawareMs = this.host.cluster.clock.wallMs();
+  /** Notes what a node says that may end the cursor. */
+  onLogLine(node: NodeId, sentence: string): void {
+    // A new disk has heard of the feed only now, and has records already.
+    if (sentence === RECORDS_BEFORE_FEED) this.lastUnawareMs = this.host.cluster.clock.wallMs();
+    this.rebuilds.onLogLine(node, sentence);
   }
 
   /** From now on the reader keeps up. */
@@ -86,15 +102,25 @@ export class FeedReader {
   }
 
   private next(afterMs: number): void {
-    const { cluster, random, serves } = this.host;
+    const { cluster, random } = this.host;
     cluster.clock.after(afterMs, () => {
       this.mirror?.watch();
       this.forgetAwareNodes();
-      const nodes = cluster.ids.filter(serves);
+      const nodes = this.nodesToAsk();
       if (nodes.length === 0) this.next(RETRY_AFTER_MS);
       else if (this.unlisted.length > 0) this.list(pick(random, nodes));
       else this.ask(pick(random, nodes));
     });
+  }
+
+  private nodesToAsk(): NodeId[] {
+    const { cluster, random, serves } = this.host;
+    const nodes = cluster.ids.filter(serves);
+    if (this.habits.isLocal !== true || nodes.length === 0) return nodes;
+    const datacenterOf = (node: NodeId) => cluster.member(node).ring.datacenterOf(node);
+    const near = () => nodes.filter((node) => datacenterOf(node) === this.datacenter);
+    if (near().length === 0 || happens(random, MOVE_CHANCE)) this.datacenter = datacenterOf(pick(random, nodes));
+    return near();
   }
 
   private forgetAwareNodes(): void {
@@ -125,7 +151,8 @@ export class FeedReader {
     const { cluster, hedge } = this.host;
     const { bucket } = this;
     const cells = this.unlisted.slice(0, LISTED_MAX);
-    const how = { level: "QUORUM", timeoutMs: TIMEOUT_MS, hedge, readRepair: true } as const;
+    const level = levelOfCursor(cursorIn(bucket, this.cursor ?? ""));
+    const how = { level, timeoutMs: TIMEOUT_MS, hedge, readRepair: true } as const;
     const reads = cells.map(({ key, sort }) => ({ bucket, key, sort, ...how }));
     cluster.member(node).batch(
       { reads, writes: [] },
@@ -160,8 +187,9 @@ export class FeedReader {
     );
   }
 
-  private onPage({ changes, next, markMs, hasMore }: ChangesPage): void {
+  private onPage({ changes, next, markMs, hasMore, unreachable = [] }: ChangesPage): void {
     const { random, noted } = this.host;
+    if (unreachable.length > 0 && !hasMore) this.fail(`a reader has caught up without ${unreachable.join(", ")}`);
     if (this.mirror === undefined) {
       this.mirror = new FeedMirror(this.host, this.bucket, this.prefix);
       this.unlisted = this.mirror.listed;
@@ -185,7 +213,7 @@ export class FeedReader {
     const hasReason =
       cursor !== undefined &&
       (isOfDroppedBucket(this.host.cluster, this.bucket, cursor) ||
-        mayExpire(this.host, cursor, detail, this.lastUnawareMs));
+        mayExpire(this.host, cursor, detail, Math.max(this.lastUnawareMs, this.rebuilds.lastOfMostMs)));
     if (this.host.checks.count("feedCursor", hasReason)) this.fail(`a reader was refused without a reason (${detail})`);
     this.host.noted.add(CURSOR_EXPIRED);
     this.mirror = undefined;

@@ -1,9 +1,10 @@
 /**
  * Sessions that share a few keys, at low levels and through all nodes. Each keeps what it has seen as the real client
- * does, and often passes that through a token. One has room for only two keys.
+ * does, and often passes that through a token. Two have room for only two keys. One of these works at LOCAL_QUORUM in
+ * whichever datacenter it is, and reads the keys that have overflowed at the majorities that its token names.
  */
 
-import { SeenKeys } from "../client/sessions/seen-keys.js";
+import { needsQuorum, SeenKeys } from "../client/sessions/seen-keys.js";
 import type { BucketConfig } from "../core/config/cluster.js";
 import type { Level } from "../core/config/limits.js";
 import type { ReadOutcome, ReadRequest, WriteRequest } from "../core/coordinator/requests.js";
@@ -12,6 +13,7 @@ import { type Context, EMPTY_CONTEXT } from "../core/crdt/causal-context.js";
 import type { View } from "../core/crdt/lattice.js";
 import { ALL_REPLICAS, parseSeen, type Seen, seenText } from "../core/crdt/seen.js";
 import type { NodeId } from "../core/ports.js";
+import { levelOfMajorities } from "../core/ring/majorities.js";
 import { utf8 } from "../util/bytes.js";
 import { happens, pick } from "../util/seeded-random.js";
 import { putOf, requestFor } from "./agreed/load.js";
@@ -52,15 +54,17 @@ const KEYS: readonly Key[] = [...Object.keys(SESSION_BUCKETS), "session-register
   const key = { number: 1_500_000 + index, bucket, sort: cells === undefined ? undefined : utf8("cell") };
   return { ...key, type: (cells ?? type) as SessionType, isDeleted: index === all.length - 1 };
 });
-const KEYS_KEPT = [2, KEYS.length, KEYS.length];
+const KEYS_KEPT = [2, KEYS.length, KEYS.length, 2];
+const LOCAL_SESSION = 3;
 /** No run lasts until a session forgets. */
 const TTL_MS = 7 * 24 * 3_600_000;
-const LEVELS: readonly Level[] = ["ONE", "ONE", "ONE", "LOCAL_ONE", "QUORUM"];
+const LEVELS: readonly Level[] = ["ONE", "ONE", "ONE", "LOCAL_ONE", "QUORUM", "LOCAL_QUORUM"];
 const LAST_TIMEOUT_MS = 5000;
 
 interface Session {
   readonly name: string;
   readonly keysMax: number;
+  readonly isLocal: boolean;
   seenKeys: SeenKeys;
   readonly knowledge: Map<Key, Knowledge>;
   /** The items and the context of its last read of each key. */
@@ -73,6 +77,8 @@ interface SessionRequest {
   readonly request: ReadRequest;
   /** What the session knew when the call began. */
   readonly before: Knowledge;
+  /** Whether the request goes to the session's majorities, and does not say what the session has seen. */
+  readonly isOfOverflow: boolean;
   /** Checks a response with `whyWrong`, and lets the session learn from it. */
   onResponse(check: Check, response: SessionResponse, whyWrong: string | undefined, learnt: Knowledge): void;
 }
@@ -95,7 +101,14 @@ export class SessionClients {
     this.keys = [...new Set([0, 1, 2, 3].map(() => pick(host.random, KEYS)))];
     this.sessions = KEYS_KEPT.map((keysMax, index) => {
       const seenKeys = this.seenKeysOf("", keysMax);
-      return { name: `session ${index}`, keysMax, seenKeys, knowledge: new Map(), lastReads: new Map() };
+      return {
+        name: `session ${index}`,
+        keysMax,
+        isLocal: index === LOCAL_SESSION,
+        seenKeys,
+        knowledge: new Map(),
+        lastReads: new Map(),
+      };
     });
   }
 
@@ -105,8 +118,9 @@ export class SessionClients {
     const [session, key] = [pick(random, this.sessions), pick(random, this.keys)];
     if (!this.host.serves(node)) return;
     if (happens(random, 0.2)) session.seenKeys = this.seenKeysOf(session.seenKeys.token(), session.keysMax);
-    const call = this.begin(session, key, node, pick(random, LEVELS));
-    if (happens(random, 0.4)) this.write(session, key, node, call);
+    const call = this.begin(session, key, node, session.isLocal ? "LOCAL_QUORUM" : pick(random, LEVELS));
+    // The real client reads such a key before it writes it.
+    if (!call.isOfOverflow && happens(random, 0.4)) this.write(session, key, node, call);
     else cluster.member(node).read(call.request, (outcome) => this.onRead(session, key, call, outcome));
   }
 
@@ -130,12 +144,16 @@ export class SessionClients {
     return new SeenKeys(token, TTL_MS, () => this.host.cluster.clock.wallMs(), keysMax);
   }
 
-  private begin(session: Session, key: Key, node: NodeId, level: Level): SessionRequest {
-    const { checks, violations, losses, hedge, say } = this.host;
+  private begin(session: Session, key: Key, node: NodeId, asked: Level): SessionRequest {
+    const { cluster, checks, violations, losses, hedge, say } = this.host;
     const { seenKeys, knowledge } = session;
     const { bucket, sort, number } = key;
     const inSession = seenKeys.begin({ bucket, key: String(number) });
     const seen = parseSeen(inSession.seen);
+    const isAtQuorum = session.isLocal && asked === "LOCAL_QUORUM";
+    const isOfOverflow = isAtQuorum && needsQuorum(inSession);
+    const datacenter = cluster.member(node).ring.datacenterOf(node);
+    const level = isOfOverflow ? levelOfMajorities([...seenKeys.majorities.namesFor(true), datacenter]) : asked;
     const name = `call ${++this.calls} of ${session.name} on ${bucket} ${number} at ${node} ${level}`;
     const onResponse: SessionRequest["onResponse"] = (check, response, whyWrong, learnt) => {
       say(`${name}: ${check}${response.isReset ? ", reset" : ""}`);
@@ -147,11 +165,20 @@ export class SessionClients {
         violations.push(`${name}: a reset, though no disk has lost the key`);
       // A token has only what the calls before it have seen.
       if (session.seenKeys !== seenKeys) return;
-      inSession.onResponse(seenText(response.seen ?? ALL_REPLICAS));
+      inSession.onResponse(seenText(response.seen ?? ALL_REPLICAS), isAtQuorum && inSession.isOnQuorum);
+      if (isAtQuorum) seenKeys.majorities.add([{ name: datacenter, isOfLocalBuckets: true }], seenKeys.untilMs);
       knowledge.set(key, joinKnowledge(mayBeCollected ? NO_KNOWLEDGE : (knowledge.get(key) ?? NO_KNOWLEDGE), learnt));
     };
-    const request = { ...requestFor(""), bucket, key: keyOf(number), sort, level, hedge, seen };
-    return { name, request, before: knowledge.get(key) ?? NO_KNOWLEDGE, onResponse };
+    const request = {
+      ...requestFor(""),
+      bucket,
+      key: keyOf(number),
+      sort,
+      level,
+      hedge,
+      seen: isOfOverflow ? EMPTY_CONTEXT : seen,
+    };
+    return { name, request, isOfOverflow, before: knowledge.get(key) ?? NO_KNOWLEDGE, onResponse };
   }
 
   private onRead(session: Session, key: Key, call: SessionRequest, outcome: ReadOutcome): void {

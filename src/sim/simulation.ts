@@ -7,7 +7,6 @@
  */
 
 import { EMPTY_CONTEXT, highestTimeUs } from "../core/crdt/causal-context.js";
-import { RECORDS_BEFORE_FEED } from "../core/feed/journals.js";
 import type { NodeId } from "../core/ports.js";
 import { utf8 } from "../util/bytes.js";
 import { AgreedClients } from "./agreed-clients.js";
@@ -25,7 +24,7 @@ import { ConversionClients } from "./conversion-clients.js";
 import { DropClients, dropBuckets } from "./drop-clients.js";
 import { EXPIRING_BUCKETS, ExpiringClients } from "./expiring-clients.js";
 import { Faults } from "./faults.js";
-import { type FeedReader, startFeedReaders } from "./feed-reader.js";
+import { type FeedReader, feedSettings, startFeedReaders } from "./feed-reader.js";
 import { IndexClients, indexedBuckets } from "./index-clients.js";
 import {
   convergeMsMax,
@@ -340,7 +339,7 @@ class Simulation {
     if (isDoubt(sentence) && !this.faults.harmed.has(node))
       this.checker.violations.push(`${node} doubts its store, though nothing has happened to its disk (${sentence})`);
     if (isDoubt(sentence)) this.faults.losses.onDisk(node, "doubtful");
-    if (sentence === RECORDS_BEFORE_FEED) for (const reader of this.feedReaders) reader.onRecordsBeforeFeed();
+    for (const reader of this.feedReaders) reader.onLogLine(node, sentence);
     this.ambush?.onLogLine(node);
   }
 
@@ -534,7 +533,7 @@ function clusterOf(
     ...sizes,
     seed,
     ...listeners,
-    bucket: shape.feeds === undefined ? {} : { feed: true },
+    bucket: shape.feeds === undefined ? {} : feedSettings(shape.feeds),
     // Only a bucket that is declared has a feed.
     buckets: {
       ...(shape.feeds && { [BUCKET]: {} }),

@@ -18,8 +18,38 @@ interface ExpiryHost {
   readonly losses: LossHistory;
 }
 
-/** Whether a cursor had a reason to expire with this message. `unawareMs` is when a node last did not know the feed. */
-export function mayExpire(host: ExpiryHost, cursor: Cursor, detail: string, unawareMs: number): boolean {
+/**
+ * Watches for "most replicas of a partition may have lost writes at once" (docs/feed.md). A store rebuilds whenever it
+ * may have, also if its disk is sound, as after its clock was set back.
+ */
+export class Rebuilds {
+  private readonly rebuilding = new Set<NodeId>();
+  private endedMs = 0;
+
+  constructor(private readonly cluster: SimCluster) {}
+
+  /** The last true time at which most replicas of some partition were rebuilding. */
+  get lastOfMostMs(): number {
+    const { cluster, rebuilding } = this;
+    const areMost = (replicas: readonly NodeId[]) =>
+      2 * replicas.filter((node) => rebuilding.has(node)).length > replicas.length;
+    const isSo = rebuilding.size > 0 && cluster.topology.old.owners.some((partitions) => partitions.some(areMost));
+    return isSo ? cluster.clock.wallMs() : this.endedMs;
+  }
+
+  onLogLine(node: NodeId, sentence: string): void {
+    if (sentence.includes("partitions are not complete yet")) this.rebuilding.add(node);
+    if (sentence !== "all partitions of this node are complete") return;
+    this.endedMs = this.lastOfMostMs;
+    this.rebuilding.delete(node);
+  }
+}
+
+/**
+ * Whether a cursor had a reason to expire with this message. `doubtMs` is when a node last did not know the feed, or
+ * most replicas of a partition were rebuilding.
+ */
+export function mayExpire(host: ExpiryHost, cursor: Cursor, detail: string, doubtMs: number): boolean {
   const { cluster, clocks, losses } = host;
   const { limits } = cluster.config;
   // Nodes cannot tell what happened shortly before the watermark from what happened after it.
@@ -31,9 +61,9 @@ export function mayExpire(host: ExpiryHost, cursor: Cursor, detail: string, unaw
   if (lacking !== undefined) {
     return harms.some(({ node }) => node === lacking) || mayBeTrimmed(cluster, lacking, cursor, doubtedMs, offMs);
   }
-  if (unawareMs >= sinceMs || harms.length > 0) return true;
-  const hasCollected = cluster.ids.some((node) => cluster.meter(node).sum("murmur_tombstones_collected_total") > 0);
-  return hasCollected && sinceMs < clocks.nowMs() - limits.writeAgeMsMax && hasOtherStores(cluster, cursor);
+  if (doubtMs >= sinceMs || harms.length > 0) return true;
+  // "The reader was more than about three hours behind, and meanwhile a disk was replaced or the members changed."
+  return sinceMs < clocks.nowMs() - limits.writeAgeMsMax && hasOtherStores(cluster, cursor);
 }
 
 /** Whether a drop of its bucket has ended the feed of a cursor. */

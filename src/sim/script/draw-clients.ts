@@ -37,6 +37,7 @@ export function withIndex(random: Random, script: Script, durationMs: number): S
 }
 
 const FEED_CHANCE = 0.25;
+const LOCAL_FEED_CHANCE = 0.75;
 /** Readers ask every second, so a run with a night of hours would take minutes. */
 const DURATION_MS_MAX = 600_000;
 
@@ -46,7 +47,9 @@ export function withFeeds(random: Random, script: Script): Script {
   if (!happens(random, FEED_CHANCE) || lastStepMs(script) > DURATION_MS_MAX) return script;
   const feeds = { awayMsMax: pick(random, [0, 0, 3000, 15_000]), pageSize: pick(random, [1, 5, 100]) };
   const trimming = pick(random, [{}, {}, { feedKeptMs: 4000 }, { feedBytesMax: 4000 }]);
-  return { ...script, shape: { ...shape, feeds, limits: { ...shape.limits, ...trimming } } };
+  const isLocal = shape.datacenters > 1 && happens(random, LOCAL_FEED_CHANCE);
+  const local = isLocal && { isLocal };
+  return { ...script, shape: { ...shape, feeds: { ...feeds, ...local }, limits: { ...shape.limits, ...trimming } } };
 }
 
 const DROP_CHANCE = 0.4;

@@ -86,6 +86,8 @@ export interface FeedReading {
   /** The longest time for which a reader stays away. With 0 it keeps up. */
   readonly awayMsMax: number;
   readonly pageSize: number;
+  /** Whether the buckets have the level LOCAL_QUORUM, so that their feeds need one datacenter alone. */
+  readonly isLocal?: boolean;
 }
 
 export interface NodeTime {
