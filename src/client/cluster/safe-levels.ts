@@ -3,7 +3,6 @@
  * bucket's levels, since readers may rely on those: a bucket that writes at ALL is usually read at ONE.
  */
 
-import type { Replication } from "../../core/config/cluster.js";
 import {
   ALL_WRITES,
   type BucketWrites,
@@ -27,7 +26,8 @@ type Members = readonly { readonly datacenter?: string }[];
 
 /** A bucket as a node reports it, with the level at which its writes are made. */
 export function writesOf(bucket: ReplicatedBucket, level: Level = bucket.consistency?.write ?? "QUORUM"): BucketWrites {
-  return { replication: (bucket.replication ?? 1) as Replication, level, isAgreed: bucket.writes === "agreed" };
+  const replication = (bucket.replication ?? 1) as BucketWrites["replication"];
+  return { replication, level, isAgreed: bucket.writes === "agreed" };
 }
 
 /** The weakest level that is at least QUORUM, and at least each of `levels`. */
