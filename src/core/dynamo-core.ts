@@ -7,6 +7,7 @@ import type { ClusterConfig } from "./config/cluster.js";
 import type { Limits } from "./config/limits.js";
 import type { AskAllDeps } from "./coordinator/ask-all.js";
 import type { CoordinatorDeps } from "./coordinator/deps.js";
+import type { OwnResponse } from "./coordinator/read.js";
 import type { AnyLattice } from "./crdt/registry.js";
 import type { JobRunner } from "./jobs/runner.js";
 import type { Peers } from "./membership/peers.js";
@@ -64,5 +65,6 @@ export interface DynamoCore extends NodeBasics {
     readonly many: CoordinatorDeps;
     readonly lists: CoordinatorDeps;
     readonly everyNode: AskAllDeps;
+    readonly ownResponse: OwnResponse;
   };
 }

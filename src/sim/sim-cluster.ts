@@ -60,6 +60,7 @@ export interface SimClusterOptions {
   readonly coalesceMs?: number | undefined;
   readonly limits?: Partial<Limits>;
   readonly cacheBounds?: CacheBounds;
+  readonly largeBytesMin?: number;
   readonly durability?: ClusterConfig["durability"];
   /** Makes transactions wait at the cuts. Simulated nodes write no files. */
   readonly archive?: ClusterConfig["archive"];
@@ -156,7 +157,7 @@ export class SimCluster {
       random: this.random.fork(`${id}/${node.starts}`),
       transport: this.network.port(id),
     };
-    const { newCluster = false, hasLog, cacheBounds } = this.options;
+    const { newCluster = false, hasLog, cacheBounds, largeBytesMin } = this.options;
     const peerSettings = this.options.peerSettings?.(id);
     const { config, layout } = this;
     const onFatal = (message: string) => {
@@ -173,6 +174,7 @@ export class SimCluster {
       peerVersions: { isUpgraded: this.options.isUpgraded ?? (() => true), refusePreviousRelease() {} },
       hasLog,
       cacheBounds,
+      largeBytesMin,
       onState: ({ state }) => this.options.onState?.(id, state),
       onFatal,
       storeFacts: () => "",

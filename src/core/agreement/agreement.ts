@@ -13,6 +13,7 @@
 
 import { RequestTime } from "../../util/request-time.js";
 import type { Agreement } from "../coordinator/deps.js";
+import type { Conditional } from "../coordinator/far/near-copies.js";
 import { hereOf, locate, type RecordLocation } from "../coordinator/locate.js";
 import { unlessPassed } from "../coordinator/passed-write.js";
 import { type NoPlan, type Plan, planFor, quorumOf, type ReplicaNode } from "../coordinator/quorum.js";
@@ -42,11 +43,12 @@ import type { CachedValue } from "../replica/packed/collection-cache.js";
 import { bucketIn } from "../replica/storage-keys.js";
 import { versionsAboveUs } from "../ring/generations.js";
 import type { AgreedRequest, AgreementReply, AgreementResponse, ProposeReply } from "../rpc/agreement-messages.js";
-import type { Refused } from "../rpc/messages.js";
+import type { Refused, Reply } from "../rpc/messages.js";
 import { reasonOf, responseIn } from "./acceptor-replies.js";
 import type { AgreedCells } from "./agreed-cells.js";
 import type { AgreedDeps, NodeAgreement } from "./agreed-deps.js";
 import { REFUSAL_DETAILS, unmetText } from "./agreed-rules.js";
+import { prepareLike } from "./far-values.js";
 import { ForwardedProposal, type ProposalEnd, READING, withConnectedReplicas } from "./forwarded-proposal.js";
 import { readOf, withKnownValue } from "./known-value.js";
 import { type Purpose, purposeOfWrite } from "./last-proposers.js";
@@ -161,6 +163,10 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
     this.calls.setState(node, "failed");
     this.reasons.set(node, reasonOf(response, reply));
     this.onUncounted(node, reply);
+  }
+
+  protected override conditionalOn(nearReply: Reply): Conditional | undefined {
+    return prepareLike(this.deps, this.question, nearReply);
   }
 
   private onCompared({ json }: CachedValue, isSame: boolean): void {

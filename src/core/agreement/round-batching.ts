@@ -3,6 +3,7 @@
  * event loop. An acceptor responds to each item by itself, so to Paxos this is no more than a delay.
  */
 
+import { DIGEST_BYTES } from "../../util/hash.js";
 import type { Limits } from "../config/limits.js";
 import type { CoordinatorDeps } from "../coordinator/deps.js";
 import type { Clock, NodeId } from "../ports.js";
@@ -12,6 +13,7 @@ import type { RpcCall } from "../rpc/rpc.js";
 
 /** With so many bytes of storage keys and states, a message still takes the lane of small ones (rpc/lanes.ts). */
 const MESSAGE_BYTES_MAX = 56 * 1024;
+const NO_DIGEST = new Uint8Array(DIGEST_BYTES);
 const WRONG_LAYOUT: Refused = { kind: "refused", reason: "wrong-layout" };
 
 interface RoundBatcherDeps extends Pick<CoordinatorDeps, "call" | "topologyVersionOf"> {
@@ -89,7 +91,7 @@ export class RoundBatcher {
     const cells = items.map(cellOf);
     const request: Prepare | Accept =
       first.request.kind === "prepare"
-        ? { kind: "prepare", records: cells as PreparedRecord[] }
+        ? { kind: "prepare", records: cells as PreparedRecord[], known: knownOf(items) }
         : { kind: "accept", proposals: cells as Proposal[], bases: basesOf(items) };
     // Each round watches its own deadline.
     const timeoutMs = items.reduce((longestMs, item) => Math.max(longestMs, item.timeoutMs), 0);
@@ -111,6 +113,11 @@ export class RoundBatcher {
 
 function cellOf({ request }: Item): PreparedRecord | Proposal {
   return (request.kind === "prepare" ? request.records[0] : request.proposals[0]) as PreparedRecord | Proposal;
+}
+
+function knownOf(items: readonly Item[]): Prepare["known"] {
+  const digests = items.map(({ request }) => (request as Prepare).known ?? NO_DIGEST);
+  return digests.some((digest) => digest !== NO_DIGEST) ? Buffer.concat(digests) : undefined;
 }
 
 function basesOf(items: readonly Item[]): Accept["bases"] {

@@ -14,6 +14,7 @@ import { AgreementJoin } from "./agreement-join.js";
 import { AgreementUpkeep } from "./agreement-upkeep.js";
 import { consensusDepsOf } from "./consensus-deps.js";
 import { ExpirySweep } from "./expiry-sweep.js";
+import { withOwnValues } from "./far-values.js";
 import { LastProposers } from "./last-proposers.js";
 import { withLateMerges } from "./late-merges.js";
 import { acceptorsOf } from "./proposer.js";
@@ -62,7 +63,8 @@ export function openAgreement(core: DynamoCore, agreement: NodeAgreement): Agree
   const { world, limits, ring, jobs, others, isAlive, hasAgreedBuckets, incarnation, local, network } = core;
   const { hybridClock, readiness, acceptorStatus } = incarnation;
   const single = consensusDepsOf(core, agreement);
-  const agreedCells = new AgreedCells({ ...single, lastProposers, call: withLateMerges(single), random: world.random });
+  const call = withLateMerges({ ...single, call: withOwnValues(single, core.coordinators.ownResponse) });
+  const agreedCells = new AgreedCells({ ...single, lastProposers, call, random: world.random });
   const background = {
     ...world,
     ...local,

@@ -105,6 +105,12 @@ export class UpdatePath {
     this.expiries = SeenExpiries.of(deps, request, storageKey);
   }
 
+  /** What a quorum had before the change, if it was read. */
+  get stateBefore(): Uint8Array | undefined {
+    const { found } = this;
+    return found?.state === this.deps.latticeOf(this.request.bucket).bottom ? undefined : found?.encoded();
+  }
+
   /** Whether a replica may have made the change. */
   get mayHaveUpdated(): boolean {
     return this.undecided.size > 0;

@@ -7,6 +7,8 @@ import { mayContain } from "../../util/bloom-filter.js";
 import { bytesToMapKey, equalBytes } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
 import type { Limits } from "../config/limits.js";
+import type { DatacenterRing } from "../coordinator/far/near-states.js";
+import { omittedAmong } from "../coordinator/far/omitted-states.js";
 import { type Cancel, type NodeId, StorageDamage, type World } from "../ports.js";
 import { skewMsMax } from "../replica/entry-age.js";
 import type { FeedHorizon } from "../replica/horizon.js";
@@ -15,7 +17,7 @@ import type { Readiness } from "../replica/readiness.js";
 import type { Replica } from "../replica/replica.js";
 import { encodeStorageKey, orderedToken } from "../replica/storage-keys.js";
 import type { Ring } from "../ring/ring.js";
-import { HOLD_MS_MAX, type JournalItem } from "../rpc/feed-messages.js";
+import { HOLD_MS_MAX, type JournalItem, type JournalPage } from "../rpc/feed-messages.js";
 import type { MessageOf } from "../rpc/messages.js";
 import { entryIn, type Journal, type JournalEntry } from "./journal.js";
 import type { Journals } from "./journals.js";
@@ -23,7 +25,7 @@ import type { Journals } from "./journals.js";
 interface JournalResponsesDeps {
   readonly world: Pick<World, "storage" | "clock" | "meter">;
   readonly limits: Limits;
-  readonly ring: Pick<Ring, "placementOf">;
+  readonly ring: Pick<Ring, "placementOf"> & DatacenterRing;
   readonly journals: Pick<Journals, "numbered">;
   readonly replica: Pick<Replica, "read">;
   readonly readiness: Pick<Readiness, "rebuilding">;
@@ -83,8 +85,22 @@ export class JournalResponses {
       reached: found.entries[items.length]?.before ?? found.reached,
       horizonUs: horizon.timeUs,
       isReady: readiness.rebuilding === 0,
-      items,
+      ...this.abridged(request, items, storageKeys),
     });
+  }
+
+  /** The items without the large states that the coordinator can get from its own datacenter. */
+  private abridged(
+    { omits }: JournalRead,
+    items: readonly JournalItem[],
+    storageKeys: readonly Uint8Array[],
+  ): Pick<JournalPage, "items" | "omitted"> {
+    if (omits === undefined) return { items };
+    const records = items.map(({ present }, at) => ({ ...present, storageKey: storageKeys[at] as Uint8Array }));
+    const omitted = omittedAmong(this.deps.ring, omits, records);
+    if (omitted.size === 0) return { items };
+    const left = items.map((item, at) => (omitted.has(at) ? { ...item, present: undefined } : item));
+    return { items: left, omitted: [...omitted.values()] };
   }
 
   wait(from: NodeId, request: MessageOf<"journal-wait">, reply: Waiter["reply"]): void {

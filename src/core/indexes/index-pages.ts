@@ -5,6 +5,7 @@
  */
 
 import { bytesToMapKey, compareBytes, setBit } from "../../util/bytes.js";
+import { omittedAmong } from "../coordinator/far/omitted-states.js";
 import { agreed } from "../crdt/agreement/agreed.js";
 import { type Read, StorageDamage } from "../ports.js";
 import { unlessDamaged } from "../replica/damage.js";
@@ -71,12 +72,26 @@ export class IndexPages {
       const expired = page.entriesSeen - page.hits.length;
       if (expired > 0) this.deps.world.meter.count("murmur_dead_cells_passed_total", { read: "find" }, expired);
       const { hits, last, entriesSeen } = index.isOnArray ? this.withBacklog(index, request, page) : page;
-      return { kind: "find-reply", status: "ok", ready: this.readyPartitions(request), hits, last, entriesSeen };
+      const sent = this.abridged(index, request, hits);
+      return { kind: "find-reply", status: "ok", ready: this.readyPartitions(request), last, entriesSeen, ...sent };
     } catch (error) {
       if (!(error instanceof StorageDamage)) throw error;
       onDamaged(index);
       return { kind: "find-reply", status: "unable" };
     }
+  }
+
+  /** The hits without the large states that the coordinator can get from its own datacenter. */
+  private abridged(index: KeptIndex, { omits }: Find, hits: readonly Hit[]): Pick<IndexPage, "hits" | "omitted"> {
+    if (omits === undefined) return { hits };
+    const records = hits.map(({ place, state }) => ({
+      storageKey: storageKeyOfPlace(index, place) as Uint8Array,
+      state,
+    }));
+    const omitted = omittedAmong(this.deps.ring, omits, records);
+    if (omitted.size === 0) return { hits };
+    const left = hits.map(({ place, state }, at) => ({ place, state: omitted.has(at) ? undefined : state }));
+    return { hits: left, omitted: [...omitted.values()] };
   }
 
   /** Reads until the page has its hits or its bytes, or `scanRowsMax` entries are read. Throws StorageDamage. */

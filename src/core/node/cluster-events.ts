@@ -8,6 +8,7 @@ import type { NodeDeps } from "./wiring.js";
 
 /** Tells the parts that a peer is up that was down, or had never responded. */
 export function onPeerUp({ background, coordinators, tokens, pubsub }: NodeDeps, peer: NodeId, nowMs: number): void {
+  background.catchUp.onUp(peer);
   background.antiEntropy.wake(peer);
   tokens.exchange.compare(peer);
   pubsub.remind(peer);

@@ -28,6 +28,8 @@ export interface NodeOptions {
   readonly hasLog?: boolean | undefined;
   /** Replaces the bounds of the cache of collections, which the small sets of the simulator would never reach. */
   readonly cacheBounds?: CacheBounds | undefined;
+  /** Replaces the size from which states are kept off the links between datacenters, for the same reason. */
+  readonly largeBytesMin?: number | undefined;
   /** Called within a turn for each new state of the cluster log, before the node obeys it. */
   readonly onState: (record: StateRecord) => void;
   /** Called when the definitions in `peerSettings.own` have changed, so that the peers must be told. */

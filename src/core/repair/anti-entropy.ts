@@ -8,7 +8,8 @@
  * Comparing is cheap and always allowed. Records move between two nodes at a time: a node that already exchanges
  * records replies `busy` to the others, and they try again soon. So a node that was down gets each record once, not
  * from every peer. A node leads an exchange only when it is free itself: otherwise all would wait for one another. Only
- * an empty disk takes records from several peers at once (fill.ts).
+ * an empty disk takes records from several peers at once (fill.ts). After a cut between datacenters, only some replicas
+ * exchange records across it (catch-up.ts).
  */
 
 import { equalBytes } from "../../util/bytes.js";
@@ -17,6 +18,7 @@ import type { Cancel, NodeId } from "../ports.js";
 import type { PartitionSet } from "../ring/ring.js";
 import type { Refused, Reply, RequestOf, SyncShared, SyncSharedReply } from "../rpc/messages.js";
 import type { SyncDeps } from "./blocks.js";
+import type { CatchUp } from "./catch-up.js";
 import { DatacenterLag } from "./datacenter-lag.js";
 import { type SessionEnd, type SessionOrder, type SessionReport, SyncSession } from "./exchange.js";
 import { BlockResponses } from "./exchange-responses.js";
@@ -75,6 +77,7 @@ export class AntiEntropy {
   constructor(
     private readonly deps: SyncDeps,
     private readonly others: readonly NodeId[],
+    private readonly catchUp: Pick<CatchUp, "narrowed" | "isEager" | "onSynced">,
   ) {
     this.fill = new Fill(deps, others);
     this.datacenterLag = new DatacenterLag(deps);
@@ -87,7 +90,7 @@ export class AntiEntropy {
 
   private tick(): void {
     this.datacenterLag.tick();
-    if (this.deps.readiness.rebuilding > 0) this.wakeAll();
+    if (this.deps.readiness.rebuilding > 0 || this.catchUp.isEager) this.wakeAll();
     else this.wakeDue();
     const { syncIntervalMs, syncRetryMs } = this.deps.limits;
     const { rebuilding } = this.deps.readiness;
@@ -193,6 +196,7 @@ export class AntiEntropy {
       if (!this.deps.isAlive(peer)) continue;
       const movesYoung = this.datacenterLag.needsYoungRecords(peer);
       return this.begin({ peer, isCheck: false, bucket: undefined, isRoutine: true, movesYoung }, (end) => {
+        if (end === "complete") this.catchUp.onSynced(peer);
         if (end === "busy") this.retry(peer);
         if (end === "broken") this.unfinished.add(peer);
       });
@@ -235,7 +239,10 @@ export class AntiEntropy {
     const isFilling = this.fill.shares.size > 0;
     if (!isFilling && !this.lead(peer, readyPartitions.length > 0)) return undefined;
     const share = isRoutine === true ? this.fill.take(peer, readyPartitions) : undefined;
-    if (share === undefined) return isFilling ? undefined : wanted;
+    // A node that rebuilds gets ready only by syncs that leave nothing out.
+    const areBothReady = readyPartitions.length === 0 && this.deps.readiness.rebuilding === 0;
+    const usual = isRoutine === true && areBothReady ? this.catchUp.narrowed(peer, wanted) : wanted;
+    if (share === undefined) return isFilling ? undefined : usual;
     // The sessions of a fill hold the exchange together, and give way to no peer.
     this.exchange = { peer, isOurs: true, hasPrecedence: true, untilMs: Number.POSITIVE_INFINITY };
     this.next();

@@ -18,15 +18,15 @@ import { bucketIn } from "../replica/storage-keys.js";
 import type { Ring } from "../ring/ring.js";
 import { FIRST_TOPOLOGY_VERSION } from "../ring/topology.js";
 import type { MergeResult } from "../rpc/messages.js";
-import type { Rpc } from "../rpc/rpc.js";
 import type { Shelf } from "./buckets/shelf.js";
+import type { FarHints, HintResults } from "./far-hints.js";
 
 interface HintDeliveryDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly meter: Meter;
   readonly limits: Limits;
-  readonly rpc: Pick<Rpc, "call">;
+  readonly farHints: Pick<FarHints, "deliver">;
   readonly hints: HintStore;
   readonly entryAges: Pick<EntryAges, "isClockOff" | "isAcceptable">;
   readonly isAlive: (node: NodeId) => boolean;
@@ -121,7 +121,7 @@ export class HintDelivery {
   }
 
   private send(target: NodeId): void {
-    const { hints, rpc, limits, isAlive, throttle } = this.deps;
+    const { hints, farHints, limits, isAlive, throttle } = this.deps;
     hints.expire(target);
     // The target merges a message in one turn, so this size bounds its step too.
     const size = throttle.stepSize("heavy", hintBatchSize(limits), this.deps.roundTripMsTo(target));
@@ -138,10 +138,7 @@ export class HintDelivery {
     this.spend(sent.reduce((sum, { hint }) => sum + hint.bytes, 0));
     this.underWay.set(target, () => {});
     const entries = sent.map(({ entry }) => entry);
-    rpc.call(target, { kind: "merge", cause: "hint", entries }, limits.syncDeadlineMs, (reply) => {
-      const results = reply?.kind === "merge-reply" && reply.results.length === sent.length ? reply.results : [];
-      throttle.timed(() => this.onResponded(target, sent, results));
-    });
+    farHints.deliver(target, entries, (results) => throttle.timed(() => this.onResponded(target, sent, results)));
   }
 
   private spend(bytes: number): void {
@@ -149,9 +146,11 @@ export class HintDelivery {
     this.freeAtMs = fromMs + (1000 * bytes) / this.deps.limits.hintSecondBytes;
   }
 
-  private onResponded(target: NodeId, sent: readonly SentHint[], results: readonly MergeResult[]): void {
+  private onResponded(target: NodeId, sent: readonly SentHint[], results: HintResults): void {
     let done = 0;
-    for (const [index, { status }] of results.entries()) {
+    for (const [index, result] of results.entries()) {
+      if (result === undefined) continue;
+      const { status } = result;
       const hint = sent[index] as SentHint;
       if (this.isUndeliverable(hint, status)) {
         this.shelve(target, hint);
@@ -171,7 +170,8 @@ export class HintDelivery {
     const { hintRetryMs } = this.deps.limits;
     if (this.isStopped) return;
     this.skipped.set(target, (this.skipped.get(target) ?? 0) + results.length - done);
-    this.next(target, done > 0 ? 0 : jitter(this.deps.random, hintRetryMs, SPREAD));
+    const mayGoOn = done > 0 || results.includes(undefined);
+    this.next(target, mayGoOn ? 0 : jitter(this.deps.random, hintRetryMs, SPREAD));
   }
 
   private isUndeliverable({ entry: { storageKey, state } }: SentHint, status: MergeResult["status"]): boolean {

@@ -4,6 +4,7 @@
  */
 import { recordResponse } from "./codec-fields.js";
 import { message } from "./declaration.js";
+import { omits, omitted } from "./far-fields.js";
 import {
   added,
   bool,
@@ -54,6 +55,7 @@ const journalPage = {
   /** Whether the node is ready in all its partitions. */
   isReady: bool,
   items: list(journalItem),
+  omitted,
 };
 
 export const FEED_MESSAGES = {
@@ -69,6 +71,7 @@ export const FEED_MESSAGES = {
     /** The most items in the reply. With 0 the reply only tells where the journal ends. */
     itemsMax: u32,
     wantedKeys,
+    omits,
   }),
   "journal-reply": message({ code: 89, lane: "small" }).as(
     variant("status", {

@@ -3,6 +3,7 @@
  * see core/indexes/index-entries.ts.
  */
 import { message } from "./declaration.js";
+import { omits, omitted } from "./far-fields.js";
 import { bool, bytes, bytesOrNone, list, optional, struct, type TypeOf, text, u32, u53, variant } from "./fields.js";
 
 const hit = struct({
@@ -19,6 +20,7 @@ const indexPage = {
   last: bytesOrNone,
   /** How many entries were read, expired ones included. */
   entriesSeen: u32,
+  omitted,
 };
 
 export const INDEX_MESSAGES = {
@@ -35,6 +37,7 @@ export const INDEX_MESSAGES = {
     nowMs: u53,
     /** The coordinator's topology version, by which it will understand `ready`. */
     step: u32,
+    omits,
   }),
   "find-reply": message({ code: 94, lane: "small" }).as(
     variant("status", {

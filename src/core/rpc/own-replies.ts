@@ -27,6 +27,8 @@ export function bytesOfPage(page: RangePage): number {
 export type OwnUpdate = Updated & {
   /** The digest of the record from which the update has started, if there was one. */
   readonly base?: Uint8Array | undefined;
+  /** The state of that record. */
+  readonly before?: Uint8Array | undefined;
   /** `state`, decoded. */
   readonly decoded?: unknown;
 };

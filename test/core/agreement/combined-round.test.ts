@@ -279,7 +279,10 @@ test("a far first replica leaves its request to the proposer of a popular key, a
   const cluster = new BusyCluster({ nodes: 4, spares: 1, place, replication: { dc0: 1, dc1: 1, dc2: 1 } });
   const [far, near, third] = cluster.owners;
   // The far replica gives way at the first refusal, when the third one may still accept its state.
-  cluster.network.distanceMs = (...ends) => (ends.includes(far) ? (ends.includes(third) ? 80 : 50) : 0);
+  // The coordinator is equally far from all replicas, so it asks the first one.
+  const isAway = (node: string) => node === far || node === "n4";
+  cluster.network.distanceMs = (...ends) =>
+    ends.includes(far) && ends.includes(third) ? 80 : ends.some(isAway) ? 50 : 0;
   cluster.run(6000);
   let serial = 0;
   const put = (): void =>

@@ -1,8 +1,8 @@
 /**
  * How far away the replicas in other datacenters are, so that a request asks the nearest ones that suffice.
  *
- * All replicas of one datacenter get the same distance. Their round trips differ only by chance, and ordering by that
- * would send all requests to the same few of them.
+ * All replicas of one datacenter get the same distance, and so do datacenters that are about equally far away. Their round
+ * trips differ only by chance, and ordering by that would send all requests to the same few of them.
  */
 
 import { isSlowLink } from "../../jobs/distance.js";
@@ -10,8 +10,9 @@ import type { NodeId } from "../../ports.js";
 import type { CoordinatorDeps } from "../deps.js";
 import type { ReplicaNode } from "../quorum.js";
 
-/** Distances within this factor of each other count as equal where coordinators should come to the same choice. */
-const ALIKE_FACTOR = 1.25;
+/** A distance counts as equal to a shorter one if it is within this factor of that, and so many milliseconds more. */
+const ALIKE_FACTOR = 1.1;
+const ALIKE_MS = 1;
 
 /** The replicas with their `distanceMs` and `lateMs`. For `lateNode`, see `ReadRequest`. */
 export function withDistances(
@@ -23,10 +24,9 @@ export function withDistances(
   if (areAllIn(home, replicas)) return replicas;
 
   const nowMs = deps.clock.nowMs();
-  const distancesMs = new Map<string, number>();
-  const measure = (datacenter: string) => distanceMsTo(deps, datacenter, replicas);
+  const distancesMs = distancesOf(deps, home, replicas);
   return replicas.map(({ node, datacenter, alive, skipped = false, avoided, limps = false }) => {
-    const distanceMs = datacenter === home ? undefined : distancesMs.getOrInsertComputed(datacenter, measure);
+    const distanceMs = distancesMs.get(datacenter);
     const lateMs = avoided && !limps && node !== lateNode ? deps.latencies.lateMs(node, nowMs) : undefined;
     return { node, datacenter, alive, skipped, avoided, limps, distanceMs, lateMs };
   });
@@ -35,6 +35,23 @@ export function withDistances(
 function areAllIn(datacenter: string, replicas: readonly ReplicaNode[]): boolean {
   for (const replica of replicas) if (replica.datacenter !== datacenter) return false;
   return true;
+}
+
+/** The distance of each datacenter other than `home`. */
+function distancesOf(deps: CoordinatorDeps, home: string, replicas: readonly ReplicaNode[]): Map<string, number> {
+  const distancesMs = new Map<string, number>();
+  for (const { datacenter } of replicas) {
+    if (datacenter === home || distancesMs.has(datacenter)) continue;
+    distancesMs.set(datacenter, distanceMsTo(deps, datacenter, replicas));
+  }
+
+  const measuredMs = [...distancesMs.values()];
+  for (const [datacenter, ownMs] of distancesMs)
+    distancesMs.set(
+      datacenter,
+      Math.min(...measuredMs.filter((otherMs) => ownMs <= ALIKE_FACTOR * otherMs + ALIKE_MS)),
+    );
+  return distancesMs;
 }
 
 /** The median, so that one slow node does not move its datacenter. It is infinite if no node there has responded yet. */
@@ -54,6 +71,6 @@ function distanceMsTo(deps: CoordinatorDeps, datacenter: string, replicas: reado
 export function nearestFirst(replicas: readonly ReplicaNode[]): readonly ReplicaNode[] {
   if (replicas.every(({ distanceMs }) => distanceMs === undefined)) return replicas;
   const leastMs = Math.min(...replicas.map(({ distanceMs = 0 }) => distanceMs));
-  const isFarther = ({ distanceMs = 0 }: ReplicaNode) => isSlowLink(distanceMs - ALIKE_FACTOR * leastMs);
+  const isFarther = ({ distanceMs = 0 }: ReplicaNode) => isSlowLink(distanceMs - leastMs);
   return [...replicas.filter((replica) => !isFarther(replica)), ...replicas.filter(isFarther)];
 }

@@ -70,6 +70,16 @@ for (const nodes of [9, 15]) {
   });
 }
 
+test("regions that are about equally far away share the reads", () => {
+  const distanceMs = { us: { eu: 35, ap: 36 }, eu: { ap: 110 } };
+  const cluster = new ThreeRegions({ nodes: 3, replication: { us: 1, eu: 1, ap: 1 }, distanceMs });
+  const askedFor = (key: string) => {
+    cluster.run(200);
+    return succeeded(cluster.get("n1", key)).replicas[1]?.node;
+  };
+  assert.deepEqual(new Set(KEYS.map(askedFor)), new Set(["n2", "n3"]));
+});
+
 test("reads and queries go to the farthest region as soon as the nearer one falls silent", () => {
   const cluster = new ThreeRegions({ nodes: 15, buckets: INDEXED });
   for (const key of KEYS) cluster.change("n1", "orders", key, putOp('{"town":"Oslo"}'), { level: "ALL" });

@@ -18,8 +18,8 @@ export const US_EU_MS = 70;
 /** The messages that an idle cluster sends too. */
 const IDLE: ReadonlySet<Message["kind"]> = new Set(["ping", "pong", "push-pull", "push-pull-reply"]);
 
-export function putOp(value: string): Op {
-  return { kind: "put", contentType: "application/json", value: utf8(value), expiresAtMs: undefined };
+export function putOp(value: string, expiresAtMs?: number): Op {
+  return { kind: "put", contentType: "application/json", value: utf8(value), expiresAtMs };
 }
 
 /** Returns an outcome that must be a success. */
