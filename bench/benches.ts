@@ -114,5 +114,9 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "calls that newly fail or take twice as long as in the last release, on far, narrow and faulty networks",
       load: () => import("./networks/networks.js"),
     },
+    regions: {
+      purpose: "the latency of everyday calls in three regions, and the bytes that they send between the regions",
+      load: () => import("./regions/regions.js"),
+    },
   }),
 );
