@@ -99,6 +99,6 @@ test("hosts that have restored different nights refuse each other, and run once 
 
   await hosts.run("restore", ...hosts.nodes.map(hosts.own), n3.id, "--replace");
   await Promise.all([starting, n3.start()]);
-  assert.equal((await hosts.ourClient().bucket("bank").get("to")).value, 2);
   await eventually(() => hosts.nodes.every(({ folder }) => !existsSync(join(folder, "restored.json"))));
+  assert.equal((await hosts.ourClient().bucket("bank").get("to")).value, 2);
 });

@@ -69,7 +69,7 @@ test("a cluster goes back as the manual tells it, although each host has only it
   const [first] = nodes as [TestNode];
   await restartAs(release, first);
   for (const { url } of nodes) await old.oldClient([url]).bucket("hits").add("home", 1, ALL);
-  assert.equal((await db.bucket("hits").get("home", ALL)).value, nodes.length);
+  assert.deepEqual((await db.bucket("hits").get("home", ALL)).value, { value: nodes.length });
   await restartAs("ours", first);
 
   if (NEWEST_FORMAT > USUAL_FORMAT) {
@@ -81,6 +81,12 @@ test("a cluster goes back as the manual tells it, although each host has only it
   await Promise.all(nodes.map(({ id }) => cluster.drain(id)));
   await onEachHost(run, commandOfManual("restore"));
   await startAs(release, nodes);
+  await eventually(() =>
+    runOld("health").then(
+      () => true,
+      () => false,
+    ),
+  );
   const values = await Promise.all(
     ["from", "to"].map(async (key) => (await old.oldClient().bucket("bank").get(key)).value),
   );
