@@ -533,6 +533,8 @@ function clusterOf(
     ...sizes,
     seed,
     ...listeners,
+    // Simulated values are tiny. With this bound, some of them take the paths of large ones between datacenters.
+    largeBytesMin: 36,
     bucket: shape.feeds === undefined ? {} : feedSettings(shape.feeds),
     // Only a bucket that is declared has a feed.
     buckets: {

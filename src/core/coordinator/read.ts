@@ -20,10 +20,11 @@ import type { AnyLattice } from "../crdt/registry.js";
 import type { NodeId } from "../ports.js";
 import { ResponseAges } from "../replica/entry-age.js";
 import { bucketIn, keyIn, sortIn } from "../replica/storage-keys.js";
-import type { Entry, ReadReply, RecordResponse, Refused } from "../rpc/messages.js";
+import type { Entry, ReadReply, RecordResponse, Refused, Reply } from "../rpc/messages.js";
 import { type CoordinatorDeps, isAgreed } from "./deps.js";
+import type { Conditional } from "./far/near-copies.js";
 import { hereOf, locate, storageKeyOf } from "./locate.js";
-import { withConditionalReads } from "./packed/conditional-read.js";
+import { readLike, withConditionalReads } from "./packed/conditional-read.js";
 import { type Plan, planFor } from "./quorum.js";
 import { type Repaired, RepairingRead } from "./read-repair.js";
 import type { Failed, MergedState, ReadOutcome, ReadRequest, RestartOptions } from "./requests.js";
@@ -129,6 +130,7 @@ export function repairByRead(deps: CoordinatorDeps, storageKey: Uint8Array, onDo
 export class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedState> {
   declare protected readonly lattice: AnyLattice;
   private readonly responseAges: ResponseAges;
+  private readonly isOfCachedCollection: boolean;
 
   constructor(
     deps: CoordinatorDeps,
@@ -141,6 +143,7 @@ export class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedSt
     const reading = request.isInParts === true ? withConditionalReads(deps, storageKey) : deps;
     super(reading, request, plan, { kind: "read", storageKeys: [storageKey] }, lattice, done);
     this.responseAges = new ResponseAges(deps.entryAges, lattice);
+    this.isOfCachedCollection = reading !== deps;
     if (request.known === undefined) return;
 
     this.responseAges.oldestUs = Math.min(this.responseAges.oldestUs, request.known.readAtUs);
@@ -161,6 +164,11 @@ export class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedSt
     if (isReadable && !response.isReady) this.deps.meter.count("murmur_uncounted_answers_total");
     if (!isReadable || !response.isReady) this.onUncounted(node, reply);
     this.repairBehind();
+  }
+
+  /** A cached collection is compared already, without being hashed for each read. */
+  protected override conditionalOn(nearReply: Reply): Conditional | undefined {
+    return this.isOfCachedCollection ? undefined : readLike(this.deps, this.storageKey, nearReply);
   }
 
   protected override decode(bytes: Uint8Array): unknown {

@@ -15,6 +15,7 @@ import { DIRECTORY_MUTANTS } from "./directory-mutants.js";
 import { DROP_MUTANTS } from "./drop-mutants.js";
 import { EXPIRY_MUTANTS } from "./expiry-mutants.js";
 import { EXPRESSION_MUTANTS } from "./expression-mutants.js";
+import { FAR_MUTANTS } from "./far-mutants.js";
 import { FEED_MUTANTS } from "./feed-mutants.js";
 import { HOLD_MUTANTS } from "./hold-mutants.js";
 import { DIRECTED_INDEX_MUTANTS, INDEX_MUTANTS } from "./index-mutants.js";
@@ -55,6 +56,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CLEAR_MUTANTS,
   ...WRITE_MUTANTS,
   ...DATACENTER_MUTANTS,
+  ...FAR_MUTANTS,
   ...ASK_MUTANTS,
   ...SYNC_MUTANTS,
   ...HEAL_MUTANTS,
