@@ -82,7 +82,7 @@ export class Patches {
   private readonly offering = new TransientSet<string>();
   private readonly formsByEntry = new WeakMap<Entry, EntryForms>();
 
-  constructor(private readonly deps: Pick<CoordinatorDeps, "clock" | "meter" | "clusterVersion">) {}
+  constructor(private readonly deps: Pick<CoordinatorDeps, "clock" | "clusterVersion">) {}
 
   around(call: RpcCall): RpcCall {
     return (to, request, timeoutMs, onReply) => {
@@ -132,7 +132,7 @@ export class Patches {
   }
 
   private send(call: RpcCall, to: NodeId, all: readonly Sending[], timeoutMs: number, done: OnReply<"merge">): void {
-    const { clock, meter } = this.deps;
+    const { clock } = this.deps;
     const untilMs = clock.nowMs() + timeoutMs;
     const attempt = (number: number): void => {
       const entries = all.map(({ forms }) => (forms[number] ?? forms.at(-1)) as Entry);
@@ -140,7 +140,6 @@ export class Patches {
       call(to, { kind: "merge", cause: "write", entries }, timeLeftMs(untilMs, clock.nowMs()), (reply) => {
         const isAnswered = reply?.kind === "merge-reply";
         const lacksBase = hasPatch && isAnswered && reply.results.length === 0;
-        if (hasPatch && isAnswered) meter.count("murmur_patches_total", { outcome: lacksBase ? "no-base" : "applied" });
         if (lacksBase) return attempt(number + 1);
         for (const sending of all) this.endOffer(to, sending, isAnswered);
         done(reply);

@@ -80,8 +80,11 @@ test("a replica that has neither base is sent the whole state, and counts only t
   usage.lose(({ kind }) => kind === "sync-shared");
   usage.start("n2");
   usage.run(5000);
-  succeeded(usage.write("n1", usage.increment({ level: "ALL", id: undefined })));
-  assert.ok(usage.meter("n1").value("murmur_patches_total", { outcome: "no-base" }) > 0);
+  const everywhere = usage.increment({ level: "ALL", id: undefined });
+  const crossings = usage.crossingsOf(() => succeeded(usage.write("n1", everywhere)));
+  const messages = crossings.map((crossing) => messageIn(crossing).message);
+  const hasLackedBase = messages.some((message) => message.kind === "merge-reply" && message.results.length === 0);
+  assert.ok(hasLackedBase);
   usage.assertAllCounted();
 });
 
