@@ -54,6 +54,7 @@ test("from either side alone, the same datacenter is named", () => {
   assert.deepEqual(summaryOf(outside), ["error down eu"]);
   assert.match(outside.sentence, /^The datacenter eu .* is down, or cut off from us and ap: .*`murmur status` in eu/);
   assert.equal(outside.findings[0]?.effects?.[1], `For clients in eu (unless their nodes are down), ${FOR_EU}`);
+  assert.match(outside.findings[0]?.effects?.[2] ?? "", /^If eu is down, its clients fail .*`murmur node eu1`/);
 
   const inside = verdict(/eu/, isolating("eu"));
   assert.deepEqual(summaryOf(inside), ["error cut-off eu"]);

@@ -189,7 +189,7 @@ function printVerdict({ level, sentence, findings }: Verdict): void {
   print(paint(["bold", COLOURS[level]], visible(asTyped(sentence))));
   for (const [index, each] of findings.entries()) {
     if (index > 0) print(paint(COLOURS[each.level], visible(asTyped(each.sentence))));
-    for (const effect of each.effects ?? []) print(`  ${visible(effect)}`);
+    for (const effect of each.effects ?? []) print(`  ${visible(asTyped(effect))}`);
   }
   print("");
 }

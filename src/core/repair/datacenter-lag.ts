@@ -43,8 +43,8 @@ interface Standing {
   upToMs: number;
   /** The digest that both nodes had at their last comparison. It is empty if they differed. */
   digest: Uint8Array;
-  /** The peer may have been out of reach since the last proof. */
-  wasAway: boolean;
+  /** When the peer may last have been out of reach, by the monotonic clock; undefined if not since the last proof. */
+  awayMs: number | undefined;
 }
 
 /** What this node shares with other datacenters in one topology. */
@@ -63,7 +63,7 @@ export class DatacenterLag {
   private savedMs = Number.NEGATIVE_INFINITY;
 
   constructor(private readonly deps: LagDeps) {
-    this.standings = decode(readOwnRecord(deps.storage, RECORD_KEY) ?? NO_BYTES);
+    this.standings = decode(readOwnRecord(deps.storage, RECORD_KEY) ?? NO_BYTES, deps.clock.nowMs());
   }
 
   /** Called in each interval of anti-entropy. */
@@ -78,24 +78,26 @@ export class DatacenterLag {
 
   /**
    * Whether a sync with this peer has to move young records too. A counter that is written all the time is always young,
-   * and may still lack what the other side has added during a cut.
+   * and may still lack what the other side has added during a cut. The writes of the cut itself have settled first.
    */
   needsYoungRecords(peer: NodeId): boolean {
-    return this.sharing.partitionsByPeer.has(peer) && this.standingOf(peer).wasAway;
+    const { clock, limits } = this.deps;
+    const awayMs = this.standings.get(peer)?.awayMs;
+    return awayMs !== undefined && clock.nowMs() - awayMs >= limits.settleMs;
   }
 
   /** `proof` is undefined if the peer has not compared anything. */
   onSyncEnded(peer: NodeId, startedWallMs: number, proof: Proof | undefined, isBroken: boolean): void {
     if (!this.sharing.partitionsByPeer.has(peer)) return;
     const standing = this.standingOf(peer);
-    standing.wasAway ||= isBroken;
+    if (isBroken) standing.awayMs = this.deps.clock.nowMs();
     if (proof === undefined) return;
     standing.digest = proof.kind === "equal" ? proof.digest : NO_BYTES;
-    if (proof.kind === "differing" || (proof.kind === "delivered-settled" && standing.wasAway)) return;
+    if (proof.kind === "differing" || (proof.kind === "delivered-settled" && standing.awayMs !== undefined)) return;
 
     const unsettledMs = proof.kind === "delivered-settled" ? this.deps.limits.settleMs : 0;
     standing.upToMs = Math.max(standing.upToMs, startedWallMs - unsettledMs);
-    standing.wasAway = false;
+    standing.awayMs = undefined;
   }
 
   /**
@@ -125,7 +127,7 @@ export class DatacenterLag {
       const isUnchanged = merkle.isBuilt && equalBytes(merkle.digestOf(byPlacement), standing.digest);
       // A time in the future, as after a step of the clock, would hide all lag until then.
       if (isUnchanged || standing.upToMs > wallMs) standing.upToMs = wallMs;
-      standing.wasAway ||= !isAlive(peer);
+      if (!isAlive(peer)) standing.awayMs = clock.nowMs();
       // Only a lag of 0 says that nothing is missing.
       lags.set(peer, isUnchanged ? 0 : Math.max(1, wallMs - standing.upToMs));
     }
@@ -137,7 +139,7 @@ export class DatacenterLag {
     return this.standings.getOrInsertComputed(peer, () => ({
       upToMs: clock.wallMs(),
       digest: NO_BYTES,
-      wasAway: true,
+      awayMs: clock.nowMs(),
     }));
   }
 
@@ -176,10 +178,10 @@ function encode(standings: ReadonlyMap<NodeId, Standing>): Uint8Array {
   return writer.finish();
 }
 
-function decode(bytes: Uint8Array): Map<NodeId, Standing> {
+function decode(bytes: Uint8Array, awayMs: number): Map<NodeId, Standing> {
   const standings = new Map<NodeId, Standing>();
   const reader = new Reader(bytes);
   for (let left = bytes.length === 0 ? 0 : reader.u32(); left > 0; left--)
-    standings.set(reader.text(), { upToMs: reader.u53(), digest: reader.raw(reader.u8()), wasAway: true });
+    standings.set(reader.text(), { upToMs: reader.u53(), digest: reader.raw(reader.u8()), awayMs });
   return standings;
 }

@@ -91,12 +91,17 @@ export function datacenterCutOf(
   const lags = [...lagsOf(reports)].filter(([name, lagMs]) => links.cutFrom(name).length > 0 && lagMs >= BEHIND_MS_MIN);
   const effects = [
     ...(placements === undefined ? [] : ofClients),
+    ...(kind === "down" ? datacenters.map((name) => ifDownText(name, links.nodesIn(name))) : []),
     "Calls at EACH_QUORUM or ALL fail in each bucket that has replicas on both sides.",
     ...lags.map(([name, lagMs]) => `${name} may lack the writes of the last ${duration(lagMs / 1000)}.`),
   ];
   const nodes = datacenters.flatMap((name) => links.nodesIn(name));
   const command = remedy.split("`").at(-2) ?? "";
   return [{ level: "error", kind, nodes, datacenters, sentence: `${what}: ${remedy}.`, command, effects }];
+}
+
+function ifDownText(name: string, [first]: readonly string[]): string {
+  return `If ${name} is down, its clients fail unless they fall back to another datacenter, and \`murmur node ${first}\` on its host starts the first node.`;
 }
 
 function descriptionOf(links: DatacenterLinks, worst: string) {

@@ -40,7 +40,7 @@ export function Now({ live: { overview, limit }, nodes, headline, isStale }: Now
     <header class="head">
       <h1>${title.split(/(?<=\.) /).map((sentence) => html`<span>${sentence}</span> `)}</h1>
       <p class="lead">${withCode(text)}</p>
-      ${effects && html`<ul class="findings" aria-label="Whom it affects">${effects.map((each) => html`<li>${each}</li>`)}</ul>`}
+      ${effects && html`<ul class="findings" aria-label="Whom it affects">${effects.map((each) => html`<li>${withCode(each)}</li>`)}</ul>`}
       ${command && h(Command, { text: command, why })}
       ${
         further.length > 0 &&
