@@ -163,13 +163,13 @@ export const REGRESSION_MUTANTS: readonly DirectedMutant[] = [
     name: "reader-ignores-rows-before-feed",
     defect: "the checker of feeds does not know that a new disk with early rows ends cursors",
     killedBy: [RARE_RUNS, "before it heard of the feed"],
-    edits: [{ file: SIMULATION, find: "sentence === RECORDS_BEFORE_FEED", replace: "false" }],
+    edits: [{ file: "sim/feed-reader.js", find: "sentence === RECORDS_BEFORE_FEED", replace: "false" }],
   },
   {
     name: "reader-ignores-early-cursors",
     defect: "the checker of feeds expects nodes to know that a cursor is a little younger than its feed",
     killedBy: [RARE_RUNS, "taken without a node"],
-    edits: [{ file: "sim/checkers/feed-expiry.js", find: "unawareMs >= sinceMs", replace: "false" }],
+    edits: [{ file: "sim/checkers/feed-expiry.js", find: "doubtMs >= sinceMs", replace: "false" }],
   },
   {
     name: "checker-refuses-shared-contexts",
