@@ -57,7 +57,7 @@ export function writeArchive(root: string, records: number, valueAt: (count: num
 /** Folds what `writeArchive` has written, and returns the path of the increment. */
 export async function foldArchive(root: string): Promise<string> {
   const n1 = { rows: 0, written: 0, gone: 0, damaged: 0, bytes: 0, chain: [], mark: { run: RUN, number: 0 } };
-  const [replay] = new Reach(root, { dir: root, backups: [{ format: 1, time: "", cluster: "bench", nodes: { n1 } }] })
+  const [replay] = new Reach([root], { dir: root, backups: [{ format: 1, time: "", cluster: "bench", nodes: { n1 } }] })
     .replays;
   assert.ok(replay !== undefined);
   const increment = join(root, "n1.db");

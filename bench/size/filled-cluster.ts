@@ -31,7 +31,7 @@ export async function filledCluster(
     mkdirSync(folder, { recursive: true });
     copyFileSync(store, join(folder, "store.db"));
   }
-  if (options.archive !== undefined) {
+  if (typeof options.archive?.folder === "string") {
     rmSync(options.archive.folder, { recursive: true, force: true });
     createRoot(options.archive.folder);
   }

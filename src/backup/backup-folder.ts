@@ -112,6 +112,8 @@ export interface Backup {
   readonly file?: BackedUpFile | undefined;
   /** The folder of the archive, if the cluster had one. */
   readonly archive?: string | undefined;
+  /** In place of that, the folders of an archive that has several. */
+  readonly archives?: readonly string[] | undefined;
   /** Only the backups that a node has made of itself have this: see archive/series.ts. */
   readonly own?: { readonly clusterId: string } | undefined;
 }
@@ -252,11 +254,12 @@ export class NewBackup {
     format: number = USUAL_FORMAT,
     hold?: HoldRecord,
     file?: BackedUpFile,
-    archive?: string,
+    roots: readonly string[] = [],
     own?: Backup["own"],
   ): Backup {
     const { dir, folder, time, cluster, nodes } = this;
-    const backup: Backup = { format, time, cluster, nodes, hold, file, archive, own };
+    const ofArchive = roots.length > 1 ? { archives: roots } : { archive: roots[0] };
+    const backup: Backup = { format, time, cluster, nodes, hold, file, ...ofArchive, own };
     if (Object.keys(nodes).length === 0) {
       rmSync(folder, { recursive: true });
     } else {

@@ -60,7 +60,10 @@ export const AS_OF = () =>
 export const SOURCE = () =>
   new Option("--source <cluster>", "the cluster to read, if the archive has several: its name, or NAME/ID");
 export const ARCHIVE = () =>
-  new Option("--archive <dir>", "the archive's directory (default: the one that the backups or the cluster file name)");
+  new Option(
+    "--archive <dir>",
+    "the archive's directory; repeat it for that of each datacenter (default: as in the backups or the cluster file)",
+  ).argParser((dir, earlier: readonly string[] = []) => [...earlier, dir]);
 
 export const ALLOW_INCONSISTENT = () =>
   new Option(

@@ -433,7 +433,11 @@ function bucketsOf({ buckets, redis }: ClusterShape): NonNullable<ClusterShape["
 function archiveOf(archive: NonNullable<ClusterShape["archive"]>, beside: string): ArchiveConfig {
   const { folder, keep, backups = true } = archive;
   const keepMs = keep === undefined ? DEFAULT_KEEP_MS : (parseDurationMs(keep) as number);
-  return { folder: fileNamed(folder, beside), keepMs, hasOwnBackups: backups };
+  const resolved =
+    typeof folder === "string"
+      ? fileNamed(folder, beside)
+      : Object.fromEntries(Object.entries(folder).map(([datacenter, path]) => [datacenter, fileNamed(path, beside)]));
+  return { folder: resolved, keepMs, hasOwnBackups: backups };
 }
 
 function redisOf({ keys, rules, multi, mayHide }: NonNullable<ClusterShape["redis"]>): RedisConfig {

@@ -4,6 +4,7 @@
  */
 import { createHash } from "node:crypto";
 import { resolve } from "node:path";
+import { archiveRootOf } from "../core/config/archive.js";
 import type { FileSettings, SettingsReport } from "../api/reports/settings-reports.js";
 import type { BucketConfig, ClusterConfig, NodeConfig } from "../core/config/cluster.js";
 import { DEFAULT_LIMITS, type Limits } from "../core/config/limits.js";
@@ -30,7 +31,7 @@ export function fileSettingsOf(config: ClusterConfig, id: string, path: string |
   const paths: Fields = {
     ...textsOf("", { file: path && resolve(path), data, "defaults.merge": defaults.mergeFile }),
     ...textsOf("security.", { secretFile, tokensFile }),
-    ...textsOf("archive.", { folder: archive?.folder }),
+    ...textsOf("archive.", { folder: archive && archiveRootOf(archive, nodes, id) }),
     ...textsOf("security.tls.", tls ?? {}),
     ...textsOf(
       "buckets.",

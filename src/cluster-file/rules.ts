@@ -78,6 +78,7 @@ export function checkRules(cluster: ClusterDraft, refusals: Refusals): void {
     checkCoalesce(bucket, cluster.limits ?? {}, path, refuse);
   }
   checkPlacements(cluster, buckets, refuse);
+  checkArchive(cluster, refuse);
   checkRedis(cluster, refuse);
   checkLimits(cluster.limits ?? {}, refuse);
 }
@@ -207,6 +208,16 @@ function checkPlacements(
     );
     return;
   }
+}
+
+/** No datacenter falls back on the folder of another, which would take its data there. */
+function checkArchive({ archive, nodes = [] }: ClusterDraft, refuse: Refuse): void {
+  const { folder } = archive ?? {};
+  if (typeof folder !== "object") return;
+  const datacenters = new Set(nodes.map((node) => node?.datacenter ?? DEFAULT_DATACENTER));
+  const lacking = [...datacenters].filter((datacenter) => !Object.hasOwn(folder, datacenter));
+  if (lacking.length > 0)
+    refuse(["archive", "folder"], `expected a folder for each datacenter, found none for ${lacking.join(", ")}`);
 }
 
 /** A level must not need more replicas than there are. `bucket` is undefined for the levels of the whole file. */

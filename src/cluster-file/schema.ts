@@ -6,6 +6,7 @@
  */
 import { isIP } from "node:net";
 import { z } from "zod";
+import type { ArchiveConfig } from "../core/config/archive.js";
 import type { BucketSettings, DynamoDbSettings, RedisSettings } from "../core/config/bucket-settings.js";
 import type { Durability, Replication } from "../core/config/cluster.js";
 import { HEDGE_EXPECTED, hedgeRemedy, meantHedgePolicy, parseHedgePolicy } from "../core/config/hedge-policy.js";
@@ -13,6 +14,7 @@ import { LEVEL_NAMES, LIMITS, READ_LEVEL_NAMES } from "../core/config/limits.js"
 import { BUILT_TYPES, CELL_TYPES } from "../core/crdt/registry.js";
 import { PARTITIONS_MAX } from "../core/ring/layout.js";
 import { foreignLevelRemedy, SEE_COMPARISON } from "../util/foreign-settings.js";
+import { isObject } from "../util/json-value.js";
 import { nearestName, parseDurationMs } from "../util/text.js";
 import { ourNameOfType } from "./type-names.js";
 
@@ -423,9 +425,14 @@ const dynamodb = section("a map such as { standIn: true }", {
     ),
 } satisfies Record<keyof DynamoDbSettings, unknown>).nullish();
 
+const FOLDER = "the path of a folder";
+const folders = leaf<ArchiveConfig["folder"]>(`${FOLDER}, or a map with one for each datacenter`, (value) =>
+  (isObject(value) ? Object.values(value) : [value]).every((path) => typeof path === "string" && path !== ""),
+);
+
 const archive = section("a map such as { folder: /backup/archive, keep: 7d }", {
-  folder: text("the path of a folder").describe(
-    "The directory to which each node writes its changes every ten seconds, for point-in-time recovery. `murmur archive init` creates it. See docs/point-in-time.md. Default: none: no archive.",
+  folder: folders.describe(
+    "The directory to which each node writes its changes every ten seconds, for point-in-time recovery, or a map with one for each datacenter. `murmur archive init` creates it. See docs/point-in-time.md. Default: none: no archive.",
   ),
   keep: duration("a duration such as 36h or 7d")
     .optional()
@@ -501,7 +508,7 @@ export const SECTIONS: readonly (readonly [place: string, keys: object])[] = [
 
 /** The paths of values that are always texts, even if they look like numbers. */
 export const TEXTS =
-  /^(cluster|data|archive\nfolder|nodes\n\d+\n(id|rack|datacenter)|(buckets\n[^\n]+|defaults)\nmerge|redis\nrules\n\d+\nbucket|security\n(secretFile|tokensFile|tls\n(ca|cert|key)|allowedHosts\n\d+))$/;
+  /^(cluster|data|archive\nfolder(\n[^\n]+)?|nodes\n\d+\n(id|rack|datacenter)|(buckets\n[^\n]+|defaults)\nmerge|redis\nrules\n\d+\nbucket|security\n(secretFile|tokensFile|tls\n(ca|cert|key)|allowedHosts\n\d+))$/;
 
 /** The content of a valid file. */
 export type ClusterShape = z.infer<typeof clusterShape>;

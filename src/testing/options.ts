@@ -188,7 +188,9 @@ export interface ClusterSettings {
   /** With `{ standIn: true }`, DynamoDB's clients can create tables that are declared for production. */
   readonly dynamodb?: DynamoDbSettings | undefined;
   /** The archive for restores to a point in time, such as `{ folder: "./archive" }`. Default: none. */
-  readonly archive?: { readonly folder: string; readonly keep?: string; readonly backups?: boolean } | undefined;
+  readonly archive?:
+    | { readonly folder: string | Readonly<Record<string, string>>; readonly keep?: string; readonly backups?: boolean }
+    | undefined;
   /** When a write counts as durable. Default: `os`, which is faster; killing a node loses nothing with either value. */
   readonly durability?: Durability | undefined;
   /**

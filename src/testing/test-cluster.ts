@@ -10,6 +10,7 @@ import { join } from "node:path";
 import { performance } from "node:perf_hooks";
 import { createRoot } from "../backup/archive/root.js";
 import { defaultReplication } from "../cluster-file/rules.js";
+import { archiveRootsOf } from "../core/config/archive.js";
 import type { NodeConfig } from "../core/config/cluster.js";
 import type { NodeId } from "../core/ports.js";
 import { CleanupProcess } from "./cleanup.js";
@@ -104,7 +105,7 @@ export class TestCluster implements AsyncDisposable {
     const written = roles === undefined ? undefined : writeTokens(folder, roles);
     const { file, config } = writeClusterFile(folder, nodeOptions(nodes), ports, settings, written?.file);
     checkDistances(distanceMs, config.nodes);
-    if (config.archive !== undefined) createRoot(config.archive.folder);
+    for (const root of archiveRootsOf(config.archive)) createRoot(root);
     const { [OWN_TOKEN]: token, ...tokens } = written?.tokens ?? {};
     this.tokens = tokens;
     this.file = file;

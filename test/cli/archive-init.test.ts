@@ -36,3 +36,14 @@ test("a root that cannot be created is named, with the remedy", async () => {
   assert.equal(code, 1);
   assert.match(stderr, /cannot be created in .*archive.* \(ENOTDIR.*mount its volume/);
 });
+
+test("with a folder for each datacenter, only the one that is named is created, and none may be left out", async () => {
+  const { folder, init } = project("archive: { folder: { dc1: here, dc2: there } }");
+  for (const words of [[], ["--datacenter", "dc3"]])
+    assert.match((await init(...words)).stderr, /with --datacenter, one of dc1, dc2/);
+  assert.equal((await init("--datacenter", "dc1")).code, 0);
+  assert.deepEqual(readdirSync(folder).sort(), ["cluster.yaml", "here"]);
+
+  const { stderr } = await project("archive: { folder: { dc2: there } }").init();
+  assert.match(stderr, /archive\.folder: expected a folder for each datacenter, found none for dc1/);
+});

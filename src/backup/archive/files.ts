@@ -10,7 +10,7 @@
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { constants, gunzipSync, gzipSync } from "node:zlib";
-import type { ArchiveConfig } from "../../core/config/archive.js";
+import { type ArchiveConfig, archiveRootOf } from "../../core/config/archive.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { NodeId, Storage, StoreEntry, Write } from "../../core/ports.js";
 import { ownKey, ownRecord, readOwnRecord } from "../../core/replica/storage-keys.js";
@@ -94,8 +94,8 @@ export function identityIn({ key, value }: StoreEntry): string | undefined {
   return equalBytes(key, MARK_KEY) ? markedIdentityOf({ durable: () => value }) : undefined;
 }
 
-export function nodeFolderOf({ cluster }: ClusterConfig, { folder }: ArchiveConfig, node: NodeId): string {
-  return join(folder, cluster, node);
+export function nodeFolderOf({ cluster, nodes }: ClusterConfig, archive: ArchiveConfig, node: NodeId): string {
+  return join(archiveRootOf(archive, nodes, node), cluster, node);
 }
 
 export function pathOf(nodeFolder: string, { run, number, endMs }: ArchiveFile): string {

@@ -3,6 +3,7 @@
  */
 
 import type { ArchiveStatus } from "../../api/reports/reports.js";
+import { archiveRootOf } from "../../core/config/archive.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Node } from "../../core/node/node.js";
 import type { Cancel, NodeId, World } from "../../core/ports.js";
@@ -47,7 +48,7 @@ export class NodeArchive {
       cluster: config.cluster,
       node: id,
       dataDir,
-      root: archive.folder,
+      root: archiveRootOf(archive, config.nodes, id),
       nodeFolder: nodeFolderOf(config, archive, id),
       keepMs: archive.keepMs,
       diskReserveBytes: config.limits.diskReserveBytes,

@@ -112,7 +112,7 @@ async function copy(order: CopyOrder, series: string, watch: (steps: number) => 
   const { rows, written, gone, damaged, gaps, bytes, incarnation, mark } = result;
   fresh.add(node, { rows, written, gone, damaged: damaged + gaps, bytes, chain, incarnation, mark });
   const format = backupFormatOf([readPart(node, fresh.time, [...earlier, target])]);
-  fresh.finish(format, undefined, order.file, order.root, { clusterId });
+  fresh.finish(format, undefined, order.file, [order.root], { clusterId });
 }
 
 function watched<Result>(work: Promise<Result>, watch: () => void): Promise<Result> {

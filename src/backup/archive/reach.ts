@@ -63,22 +63,26 @@ export class Reach {
   readonly forks: readonly Fork[];
   /** The cluster of each run in the folder, if a backup tells it. */
   readonly clusterIds: ReadonlyMap<string, string>;
+  readonly nodeFolders: ReadonlyMap<NodeId, string>;
+  /** The nodes of datacenters that restore from folders of their own. They do not count among the replicas here. */
+  elsewhere: readonly NodeId[] = [];
   private readonly allRuns: ReadonlyMap<NodeId, Runs>;
   private readonly standings = new Map<string, StandingChange[]>();
 
   /**
-   * `clusterFolder` has a folder for each node. `named` is a folder of `murmur backup`. With `onlyId`, other clusters of
+   * `clusterFolders` have a folder for each node. `named` is a folder of `murmur backup`. With `onlyId`, other clusters of
    * the same name are left out.
    */
   constructor(
-    readonly clusterFolder: string,
+    private readonly clusterFolders: readonly string[],
     named?: Series,
     onlyId?: string,
   ) {
-    const nodes = namesIn(clusterFolder).sort();
-    this.allRuns = new Map(nodes.map((node) => [node, runsIn(join(clusterFolder, node))]));
+    this.nodeFolders = nodeFoldersIn(clusterFolders);
+    const nodes = [...this.nodeFolders.keys()].sort();
+    this.allRuns = new Map(nodes.map((node) => [node, runsIn(this.folderOf(node))]));
     this.ownSeries = nodes.flatMap((node) =>
-      seriesIn(join(clusterFolder, node), (reason) => this.broken.push({ node, reason, isNewest: false })),
+      seriesIn(this.folderOf(node), (reason) => this.broken.push({ node, reason, isNewest: false })),
     );
 
     const places = [this.ownSeries, named === undefined ? [] : [named]];
@@ -93,21 +97,35 @@ export class Reach {
     const isWanted = (run: string) => onlyId === undefined || (this.clusterIds.get(run) ?? onlyId) === onlyId;
     this.forks = [...this.runsWhere(isWanted)].flatMap(([node, runs]) => {
       const own = identified.filter((replay) => replay.node === node);
-      return forksIn(join(clusterFolder, node), runs, own, named?.dir);
+      return forksIn(this.folderOf(node), runs, own, named?.dir);
     });
     const isUsed = (run: string) => isWanted(run) && !this.forks.some(({ later }) => later.runs.includes(run));
     this.runs = this.runsWhere(isUsed);
     this.replays = identified.filter((replay) => isUsed(runOf(replay)));
   }
 
+  /** The folders of the cluster, as messages name them. */
+  get clusterFolder(): string {
+    return this.clusterFolders.join(" and ");
+  }
+
+  get clusterName(): string {
+    return basename(this.clusterFolders[0] ?? "");
+  }
+
+  folderOf(node: NodeId): string {
+    return this.nodeFolders.get(node) as string;
+  }
+
   /** The periods in which a bucket can be restored, or all buckets. The one that ends first comes first. */
   periods(bucket?: string, replays: readonly Replay[] = this.replays): RestorablePeriod[] {
-    let periods = periodsOf(replays, bucket);
+    const wanted = { bucket, elsewhere: this.elsewhere };
+    let periods = periodsOf(replays, wanted);
     for (const { later } of this.forks) periods = periods.flatMap((period) => without(period, later));
     if (this.forks.length > 0) {
       const ofOthers = periodsOf(
         replays.filter(({ node }) => !this.hasFork(node)),
-        bucket,
+        wanted,
       );
       const covered = this.forks.flatMap(({ later }) => ofOthers.flatMap((period) => within(period, later)));
       periods = joined([...periods, ...covered]);
@@ -178,7 +196,7 @@ export class Reach {
       const part = this.partOf(node, backup.time, filesOf(dir, node, stored));
       if (part === undefined) return [];
       const clusterId = part.record && clusterIdOf(part.record.state);
-      const nodeFolder = join(this.clusterFolder, node);
+      const nodeFolder = this.folderOf(node);
       const period = { fromMs: firstCutWith(second), toMs: lastCutMs(last.endMs) };
       return {
         node,
@@ -211,11 +229,23 @@ export class Reach {
   private standingsOf(node: NodeId, { run }: Mark): StandingChange[] {
     const name = `${node}/${run}`;
     const changes =
-      this.standings.get(name) ??
-      standingChangesIn(join(this.clusterFolder, node), this.allRuns.get(node)?.get(run) ?? []);
+      this.standings.get(name) ?? standingChangesIn(this.folderOf(node), this.allRuns.get(node)?.get(run) ?? []);
     this.standings.set(name, changes);
     return changes;
   }
+}
+
+/** A node that has been given another folder is in several. That with its latest file counts. */
+function nodeFoldersIn(clusterFolders: readonly string[]): Map<NodeId, string> {
+  const endOf = (nodeFolder: string) => lastCutIn([runsIn(nodeFolder)]);
+  const found = new Map<NodeId, string>();
+  for (const clusterFolder of clusterFolders) {
+    for (const node of namesIn(clusterFolder)) {
+      const [known, folder] = [found.get(node), join(clusterFolder, node)];
+      if (known === undefined || endOf(folder) > endOf(known)) found.set(node, folder);
+    }
+  }
+  return found;
 }
 
 function lastCutIn(runsOfNodes: Iterable<Runs>): number {
@@ -300,15 +330,21 @@ export function lackingReplicas(
   return meetsEveryQuorum ? [] : replicas.filter((node) => !present.includes(node));
 }
 
-/** The periods that enough replicas of a bucket reach, or of all buckets. */
-function periodsOf(replays: readonly Replay[], bucket?: string): RestorablePeriod[] {
+/** One bucket or all, and the nodes that do not count. */
+interface Wanted {
+  readonly bucket: string | undefined;
+  readonly elsewhere: readonly NodeId[];
+}
+
+/** The periods that enough replicas reach. */
+function periodsOf(replays: readonly Replay[], wanted: Wanted): RestorablePeriod[] {
   const ids = clusterIdsOf(replays);
   return (ids.length === 0 ? [undefined] : ids).flatMap((clusterId) =>
-    periodsOfCluster(replaysOfCluster(replays, clusterId), bucket).map((period) => ({ ...period, clusterId })),
+    periodsOfCluster(replaysOfCluster(replays, clusterId), wanted).map((period) => ({ ...period, clusterId })),
   );
 }
 
-function periodsOfCluster(replays: readonly Replay[], bucket: string | undefined): Period[] {
+function periodsOfCluster(replays: readonly Replay[], wanted: Wanted): Period[] {
   const edgesOf = ({ fromMs, toMs, standings }: Replay) => [
     fromMs,
     toMs + ARCHIVE_STEP_MS,
@@ -317,14 +353,14 @@ function periodsOfCluster(replays: readonly Replay[], bucket: string | undefined
   const edges = [...new Set(replays.flatMap(edgesOf))].sort((a, b) => a - b);
   const periods: Period[] = [];
   for (const [index, edgeMs] of edges.entries()) {
-    if (!isRestorable(replays, edgeMs, bucket)) continue;
+    if (!isRestorable(replays, edgeMs, wanted)) continue;
     const continued = periods.at(-1)?.toMs === edgeMs - ARCHIVE_STEP_MS ? periods.pop() : undefined;
     periods.push({ fromMs: continued?.fromMs ?? edgeMs, toMs: (edges[index + 1] as number) - ARCHIVE_STEP_MS });
   }
   return periods;
 }
 
-function isRestorable(replays: readonly Replay[], atMs: number, bucket: string | undefined): boolean {
+function isRestorable(replays: readonly Replay[], atMs: number, { bucket, elsewhere }: Wanted): boolean {
   const reaching = replays.filter((replay) => includes(replay, atMs));
   const present = reaching.map(({ node }) => node);
   const ready = reaching.flatMap((replay) =>
@@ -334,7 +370,8 @@ function isRestorable(replays: readonly Replay[], atMs: number, bucket: string |
   const layouts = reaching.flatMap((replay) => layoutAt(replay, atMs) ?? []);
   const layout = layouts.sort((a, b) => a.version - b.version || a.owners.length - b.owners.length).at(-1);
   const partitions = layout?.owners.filter((_, placement) => mayHave(placement, bucket, reaching.at(-1)?.part)).flat();
-  return partitions?.every((replicas) => lackingReplicas(replicas, present, ready).length === 0) ?? false;
+  const here = partitions?.map((replicas) => replicas.filter((node) => !elsewhere.includes(node)));
+  return here?.every((replicas) => lackingReplicas(replicas, present, ready).length === 0) ?? false;
 }
 
 /** A bucket that the backup does not know has the default placement, or one that was added since. */

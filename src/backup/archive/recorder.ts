@@ -7,7 +7,13 @@
 
 import { randomBytes } from "node:crypto";
 import type { ArchiveRoom, ArchiveStatus } from "../../api/reports/reports.js";
-import { ARCHIVE_STEP_MS, type ArchiveConfig, FOLDER_MISSING, nextCutMs } from "../../core/config/archive.js";
+import {
+  ARCHIVE_STEP_MS,
+  type ArchiveConfig,
+  archiveRootOf,
+  FOLDER_MISSING,
+  nextCutMs,
+} from "../../core/config/archive.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Cancel, NodeId, World, Write } from "../../core/ports.js";
 import { storedTokens } from "../../core/replica/access-tokens/token-table.js";
@@ -100,7 +106,7 @@ export class Recorder {
   ) {
     const { config, archive, id, dataDir, storage, clock, last } = deps;
     this.writer = openWriter({
-      root: archive.folder,
+      root: archiveRootOf(archive, config.nodes, id),
       nodeFolder: nodeFolderOf(config, archive, id),
       dataDir,
       diskReserveBytes: config.limits.diskReserveBytes,
@@ -316,12 +322,13 @@ export class Recorder {
 
   /** After an error, the next tick tries again. */
   private onWritten(file: QueuedFile | undefined, { error, isBreak }: WriteResponse): void {
-    const { log, archive } = this.deps;
+    const { log, archive, config, id } = this.deps;
     if (error !== this.writeError) {
+      const folder = archiveRootOf(archive, config.nodes, id);
       const remedy =
         error === FOLDER_MISSING ? "; mount its volume, and if that is new, run `murmur archive init`" : "";
       if (error === undefined) log.info("the archive is written again");
-      else log.warn(`the archive cannot be written: ${error}${remedy}`, { folder: archive.folder });
+      else log.warn(`the archive cannot be written: ${error}${remedy}`, { folder });
     }
     this.isWriting = false;
     this.writeError = error;

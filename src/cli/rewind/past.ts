@@ -57,7 +57,12 @@ export class Past implements Disposable {
       if (folded !== undefined) return void sources.push(folded);
 
       const { fromBackup = [], archive, at, force = false, allowInconsistent, config } = options;
-      const own = { asOf, archive: asOf && archive, source: options.source, isQuiet: isQuiet || sources.length > 0 };
+      const own = {
+        asOf,
+        archive: asOf === undefined ? undefined : archive,
+        source: options.source,
+        isQuiet: isQuiet || sources.length > 0,
+      };
       sources.push(
         await backupSource(name, fromBackup, {
           ...own,

@@ -12,7 +12,7 @@ import type { Series } from "../../backup/archive/series.js";
 import { backupAt, msOfTime } from "../../backup/backup-folder.js";
 import { CommandFailure, failure } from "../exit.js";
 import { commandLine, say } from "../output/terminal.js";
-import { clusterFolderOf } from "../stores/archive-folder.js";
+import { clusterFoldersOf } from "../stores/archive-folder.js";
 import { instantText } from "../stores/as-of.js";
 import { backupsInFolders } from "../stores/named-folders.js";
 import { type PastOptions, type RewindOptions, rewindCommand } from "./options.js";
@@ -121,8 +121,9 @@ export class Undo {
     const { self, archive } = this.status;
     // A node has no run during a gap of its archive.
     if (archive?.run === undefined) return true;
-    const folder = clusterFolderOf(backupsInFolders(options.fromBackup), options);
-    return folder !== undefined && existsSync(join(folder, self, archive.run));
+    const { run } = archive;
+    const folders = clusterFoldersOf(backupsInFolders(options.fromBackup), options);
+    return folders.some((folder) => existsSync(join(folder, self, run)));
   }
 
   private refuse(reason?: string): never {

@@ -6,48 +6,68 @@ import { join } from "node:path";
 import { namesIn } from "../../backup/archive/files.js";
 import { Reach } from "../../backup/archive/reach.js";
 import { backupsFolderOf, type Series, seriesIn } from "../../backup/archive/series.js";
+import type { Backup } from "../../backup/backup-folder.js";
+import { archiveRootOf, archiveRootsOf } from "../../core/config/archive.js";
+import type { NodeId } from "../../core/ports.js";
 import { errorCode } from "../../machine/storage/errors.js";
 import { configPath, loadConfig } from "../connection/cluster.js";
 import { usage } from "../exit.js";
 import { shown } from "../output/terminal.js";
 
 export interface ArchiveOptions {
-  readonly archive?: string | undefined;
+  readonly archive?: readonly string[] | undefined;
   /** The name of a cluster in the archive, or NAME/ID for one of several with that name. */
   readonly source?: string | undefined;
   readonly config?: string;
 }
 
 /**
- * The folder that has an archive for each node, or undefined if nothing names one. It is that of the `named` backups, or
- * without them that of the cluster file. `--archive` takes the place of the path that these have.
+ * The folders that have an archive for each node, which are several if each datacenter has its own. They are those of the
+ * `named` backups, or without them those of the cluster file. `--archive` takes the place of the paths that these have.
  */
-export function clusterFolderOf(named: Series | undefined, options: ArchiveOptions): string | undefined {
+export function clusterFoldersOf(named: Series | undefined, options: ArchiveOptions): string[] {
   const { archive, config } = options;
   const { name } = sourceIn(options);
   if (named !== undefined) {
-    const backup = named.backups.findLast((each) => each.archive !== undefined) ?? named.backups.at(-1);
+    const backup = named.backups.findLast((each) => rootsIn(each).length > 0) ?? named.backups.at(-1);
     if (backup !== undefined && name !== undefined && name !== backup.cluster)
       throw usage(`--source: the backups in ${named.dir} are of ${shown(backup.cluster)}, not of ${shown(name)}`);
-    const root = archive ?? backup?.archive;
-    return backup && root && join(root, backup.cluster);
+    return backup === undefined ? [] : (archive ?? rootsIn(backup)).map((root) => join(root, backup.cluster));
   }
 
   const file = loadConfig(configPath(config));
-  const root = archive ?? file.archive?.folder;
-  if (root === undefined) return undefined;
-  if (name === undefined) return join(root, archive === undefined ? file.cluster : onlyClusterIn(root, file.cluster));
-  if (namesIn(root).includes(name)) return join(root, name);
-  throw usage(`--source: ${root} has no cluster ${shown(name)}; it has ${listed(clustersIn(root))}`);
+  const roots = archive ?? archiveRootsOf(file.archive);
+  const [root] = roots;
+  if (root === undefined) return [];
+  if (name !== undefined && !roots.some((each) => namesIn(each).includes(name)))
+    throw usage(`--source: ${root} has no cluster ${shown(name)}; it has ${listed(clustersIn(root))}`);
+  const cluster = name ?? (archive === undefined ? file.cluster : onlyClusterIn(root, file.cluster));
+  return roots.map((each) => join(each, cluster));
 }
 
-/** What the folder has of the cluster that the options name. */
-export function reachIn(clusterFolder: string, named: Series | undefined, options: ArchiveOptions): Reach {
+function rootsIn({ archive, archives }: Backup): readonly string[] {
+  return archives ?? (archive === undefined ? [] : [archive]);
+}
+
+/**
+ * The nodes of the datacenters that have folders of their own, of which nothing is here. Those with one of the `wanted`
+ * nodes are not among them, since their files are needed.
+ */
+export function nodesElsewhere(reach: Reach, { config }: ArchiveOptions, wanted: readonly NodeId[] = []): NodeId[] {
+  const { archive, nodes } = loadConfig(configPath(config));
+  if (typeof archive?.folder !== "object") return [];
+  const here = nodes.filter(({ id }) => reach.nodeFolders.has(id) || wanted.includes(id));
+  const roots = here.map(({ id }) => archiveRootOf(archive, nodes, id));
+  return nodes.flatMap(({ id }) => (here.length === 0 || roots.includes(archiveRootOf(archive, nodes, id)) ? [] : id));
+}
+
+/** What the folders have of the cluster that the options name. */
+export function reachIn(clusterFolders: readonly string[], named: Series | undefined, options: ArchiveOptions): Reach {
   const { id } = sourceIn(options);
-  const reach = new Reach(clusterFolder, named, id);
+  const reach = new Reach(clusterFolders, named, id);
   const ids = [...new Set(reach.clusterIds.values())];
   if (id === undefined || ids.includes(id)) return reach;
-  throw usage(`--source: ${clusterFolder} has no cluster with the id ${shown(id)}; it has ${listed(ids)}`);
+  throw usage(`--source: ${reach.clusterFolder} has no cluster with the id ${shown(id)}; it has ${listed(ids)}`);
 }
 
 /** The setting `keep` of the cluster that writes this folder, if the cluster file is that cluster's. */

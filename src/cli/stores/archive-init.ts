@@ -4,6 +4,7 @@
 import { join } from "node:path";
 import { exists } from "../../backup/archive/files.js";
 import { createRoot } from "../../backup/archive/root.js";
+import { archiveRootsOf } from "../../core/config/archive.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import { messageOf } from "../../util/text.js";
 import { configPath, loadConfig, sourceOf } from "../connection/cluster.js";
@@ -13,6 +14,7 @@ import { print, printJson, say, shown } from "../output/terminal.js";
 interface InitOptions {
   readonly config?: string;
   readonly data?: string;
+  readonly datacenter?: string;
   readonly ifNew?: boolean;
   readonly json?: boolean;
 }
@@ -20,7 +22,7 @@ interface InitOptions {
 export function initArchive(options: InitOptions): ExitCode {
   const path = configPath(options.config);
   const config = loadConfig(path);
-  const folder = config.archive?.folder;
+  const folder = folderOf(config, options.datacenter);
   const report = (created: boolean, sentence: string) => {
     if (options.json) printJson({ ok: true, folder, created });
     else print(sentence);
@@ -43,13 +45,22 @@ export function initArchive(options: InitOptions): ExitCode {
   }
 }
 
+/** The command cannot tell which volumes are mounted on this machine, so it never creates those of all datacenters. */
+function folderOf({ archive }: ClusterConfig, datacenter: string | undefined): string | undefined {
+  if (typeof archive?.folder !== "object") return archive?.folder;
+  if (datacenter !== undefined && Object.hasOwn(archive.folder, datacenter)) return archive.folder[datacenter];
+  const names = Object.keys(archive.folder).join(", ");
+  throw usage(`each datacenter has its own archive: name that of this machine with --datacenter, one of ${names}`);
+}
+
 /** Does the same as `--if-new`, but only warns of a failure, because the nodes can serve without their archive. */
 export function initArchiveOfNewCluster(config: ClusterConfig, data: string | undefined): void {
-  if (config.archive === undefined) return;
-  try {
-    if (!hasData(config, data)) createRoot(config.archive.folder);
-  } catch (error) {
-    say(`warning: ${failureText(config.archive.folder, error)}`);
+  for (const folder of archiveRootsOf(config.archive)) {
+    try {
+      if (!hasData(config, data)) createRoot(folder);
+    } catch (error) {
+      say(`warning: ${failureText(folder, error)}`);
+    }
   }
 }
 

@@ -7,7 +7,7 @@ import { ARCHIVE_STEP_MS, lastCutMs } from "../../core/config/archive.js";
 import { parseDurationMs } from "../../util/text.js";
 import { parseTimeMs } from "../../util/times.js";
 import { usage } from "../exit.js";
-import { type ArchiveOptions, clusterFolderOf, reachIn } from "./archive-folder.js";
+import { type ArchiveOptions, clusterFoldersOf, reachIn } from "./archive-folder.js";
 import { backupsInFolders } from "./named-folders.js";
 
 export interface AsOfOptions extends ArchiveOptions {
@@ -67,6 +67,6 @@ export function lastArrivedCutMs(dirs: readonly string[], bucket: string, option
 
 function reachBeside(dirs: readonly string[], options: AsOfOptions): Reach | undefined {
   const named = backupsInFolders(dirs);
-  const folder = clusterFolderOf(named, options);
-  return folder === undefined ? undefined : reachIn(folder, named, options);
+  const folders = clusterFoldersOf(named, options);
+  return folders.length === 0 ? undefined : reachIn(folders, named, options);
 }

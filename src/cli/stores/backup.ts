@@ -13,6 +13,7 @@ import { type Backup, BackupError, backedUpFile, NewBackup } from "../../backup/
 import { backupFormatOf, missingRecordsOf, type Part, readPart } from "../../backup/backup-parts.js";
 import { type JobResult, Snapshots } from "../../backup/backup-threads.js";
 import { stoppedPeriodOf } from "../../backup/stopped-period.js";
+import { archiveRootsOf } from "../../core/config/archive.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { StoppedPeriod } from "../../core/membership/restored-backup.js";
 import { publicNameOf } from "../../core/ring/generations.js";
@@ -34,7 +35,7 @@ export interface StoreOptions {
 
 export interface BackupOptions extends StoreOptions {
   readonly list?: boolean;
-  readonly archive?: string;
+  readonly archive?: readonly string[];
   readonly source?: string;
   readonly together?: boolean;
   readonly timeout?: string;
@@ -80,7 +81,7 @@ export async function backup(
     isComplete = false;
   }
   const done = withRemedy(dir, () =>
-    fresh.finish(backupFormatOf(ownParts), hold.record, backedUpFile(config), config.archive?.folder),
+    fresh.finish(backupFormatOf(ownParts), hold.record, backedUpFile(config), archiveRootsOf(config.archive)),
   );
   // A restore would take the newest part of each node, so those of members on other hosts count too.
   const members = restoredMembers(ownParts);
@@ -107,7 +108,7 @@ export async function backup(
   }
   tellNodes(done, { folder: resolve(dir), hasFailed: !isComplete }, config, (node) => dirname(storeOf(node)));
   if (config.archive?.hasOwnBackups) {
-    const room = `which takes up to three times the size of each store in ${config.archive.folder}`;
+    const room = `which takes up to three times the size of each store in ${archiveRootsOf(config.archive).join(" or ")}`;
     say(`the nodes also back themselves up, ${room}; \`backups: false\` in \`archive\` turns that off`);
   }
   if (options.json) printJson({ ok: isComplete, ...reported(done), missing });

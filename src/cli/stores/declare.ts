@@ -102,6 +102,7 @@ function addArchiveCommand(program: Command, onExit: OnExit): void {
     "murmur archive init",
     "murmur archive init --if-new --data /data",
   ])
+    .option("--datacenter <name>", "the datacenter of this machine, if each has its own directory")
     .option("--if-new", "for start scripts: do nothing if a node has data on this machine, or if there is no archive")
     .addOption(CONFIG())
     .addOption(DATA())

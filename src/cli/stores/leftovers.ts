@@ -1,7 +1,7 @@
 /**
  * What lies in a cluster's archive that no node will ever delete, and when the operator may.
  */
-import { basename, dirname, join } from "node:path";
+import { basename, dirname } from "node:path";
 import { layoutAt, type Reach, type RestorablePeriod } from "../../backup/archive/reach.js";
 import type { Series } from "../../backup/archive/series.js";
 import { msOfTime } from "../../backup/backup-folder.js";
@@ -28,7 +28,7 @@ export function leftoversIn(reach: Reach, options: ArchiveOptions): Leftover[] {
   if (present === undefined || reach.endMs > reach.lastFileOfAllMs) return incomplete;
 
   const dated = [...formerMembers(reach, present), ...seriesOfOtherClusters(reach, present)];
-  const keepMs = dated.length === 0 ? undefined : keepMsOf(basename(reach.clusterFolder), options);
+  const keepMs = dated.length === 0 ? undefined : keepMsOf(reach.clusterName, options);
   const whenUnneeded = (lastMs: number): string => {
     if (keepMs === undefined) return `when you need no time up to ${instantText(lastMs)}`;
     if (lastMs + keepMs < present.toMs) return "now, because its times are older than keep";
@@ -61,7 +61,7 @@ function formerMembers(reach: Reach, present: RestorablePeriod): Dated[] {
     const lastMs = reach.lastFileMs(node);
     if (lastMs === 0 || lastMs >= present.toMs || replicas.includes(node)) return [];
     const what = `the folder of ${node}, which is no ${members.includes(node) ? "replica" : "member"} any more`;
-    return { path: join(reach.clusterFolder, node), what, lastMs };
+    return { path: reach.folderOf(node), what, lastMs };
   });
 }
 

@@ -6,7 +6,7 @@
  */
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { basename, join } from "node:path";
+import { join } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { ArchiveFile } from "../../backup/archive/files.js";
 import { type Folded, type FoldFailure, fold } from "../../backup/archive/fold.js";
@@ -31,7 +31,7 @@ import { errorCode } from "../../machine/storage/errors.js";
 import { messageOf } from "../../util/text.js";
 import { failure, onStopSignals, usage } from "../exit.js";
 import { grouped, ProgressLine, say } from "../output/terminal.js";
-import { clusterFolderOf, reachIn } from "./archive-folder.js";
+import { clusterFoldersOf, nodesElsewhere, reachIn } from "./archive-folder.js";
 import { type AsOfOptions, cutNamed, instantText } from "./as-of.js";
 import { withRemedy } from "./backup.js";
 import { restoredMembers } from "./backup-fit.js";
@@ -42,6 +42,8 @@ interface PointOptions extends AsOfOptions {
   /** The only bucket that will be read. */
   readonly bucket?: string;
   readonly force?: boolean | undefined;
+  /** The nodes that a restore writes. Other datacenters may restore theirs from folders that are not here. */
+  readonly restored?: readonly string[];
 }
 
 interface TransactionRisk {
@@ -67,6 +69,7 @@ export async function openPointInTime(
   }
   const wanted = cutNamed(options.asOf);
   const reach = reachOf(named, options);
+  if (options.restored !== undefined) leaveToOtherDatacenters(reach, wanted, options);
   const atMs = wanted === "latest" ? latestCutMs(reach, options) : wanted;
   if (!options.isQuiet) say(`going back to ${instantText(atMs)}`);
   const time = named?.backups.at(-1)?.time;
@@ -88,17 +91,32 @@ export async function openPointInTime(
 function reachOf(named: Series | undefined, options: PointOptions): Reach {
   if (named?.backups.length === 0)
     throw failure(`${named.dir} has no backup: name the folder of murmur backup, or none for the nodes' own backups`);
-  const folder = withRemedy(options.archive ?? "", () => clusterFolderOf(named, options));
-  if (folder === undefined) {
+  const folders = withRemedy(options.archive?.join(", ") ?? "", () => clusterFoldersOf(named, options));
+  if (folders.length === 0) {
     const lack =
       named === undefined ? "the cluster file names no archive" : `the backups in ${named.dir} name no archive`;
     throw failure(`${lack}: name it with --archive, or see docs/point-in-time.md; ${WITHOUT_ARCHIVE}`);
   }
-  if (!existsSync(folder))
-    throw failure(
-      `there is no archive in ${folder}: if it has moved, name it with --archive; --source names another cluster`,
-    );
-  return withRemedy(folder, () => reachIn(folder, named, options));
+  const absent = folders.filter((folder) => !existsSync(folder));
+  const lack = `there is no archive in ${absent.join(" and ")}`;
+  // The folder of another datacenter need not be mounted here, but one that was named must be.
+  if (absent.length > (options.archive === undefined ? folders.length - 1 : 0))
+    throw failure(`${lack}: if it has moved, name it with --archive; --source names another cluster`);
+  if (absent.length > 0 && !options.isQuiet) say(lack);
+  return withRemedy(folders.join(", "), () => reachIn(folders, named, options));
+}
+
+/**
+ * Each datacenter that is restored by itself needs half of its own replicas of a partition. Together they then have half
+ * of all, but only if all go back to the same time.
+ */
+function leaveToOtherDatacenters(reach: Reach, wanted: number | "latest", options: PointOptions): void {
+  reach.elsewhere = nodesElsewhere(reach, options, options.restored);
+  if (reach.elsewhere.length === 0) return;
+  const lack = `the archives of ${reach.elsewhere.join(", ")} are not here`;
+  if (wanted === "latest")
+    throw failure(`--as-of latest is refused, because ${lack}: name a time that murmur backup --list shows everywhere`);
+  say(`${lack}: restore these nodes to the same time in their own datacenter`);
 }
 
 /** The replays of the cluster that wrote the archive at that time. Clusters of one name may have shared the folder. */
@@ -112,7 +130,7 @@ function replaysAt(reach: Reach, atMs: number, named: Series | undefined, bucket
   const namedIds = clusterIdsOf(reaching.filter(({ dir }) => dir === named?.dir));
   if (ids.length > 1 && namedIds.length !== 1) {
     const sentence = `several clusters of this name have written into ${reach.clusterFolder} at that time`;
-    const remedy = `choose one with --source ${basename(reach.clusterFolder)}/ID, and give each an archive of its own`;
+    const remedy = `choose one with --source ${reach.clusterName}/ID, and give each an archive of its own`;
     throw failure(`${sentence}: ${remedy}\n${periodsTable(reach.periods(bucket))}`);
   }
 
@@ -153,6 +171,10 @@ export class PointInTime {
     return this.reach.clusterFolder;
   }
 
+  get nodeFolders(): string[] {
+    return [...this.reach.nodeFolders.values()];
+  }
+
   /** One backup for each node that is used, the oldest first. */
   get backups(): Backup[] {
     return [...this.folded.values()].map(({ backup }) => backup).toReversed();
@@ -173,7 +195,7 @@ export class PointInTime {
 
     const { members, hasTransactions } = this.inspect();
     for (const node of folded.keys()) if (!members.includes(node)) folded.delete(node);
-    const absent = members.filter((node) => !folded.has(node));
+    const absent = members.filter((node) => !folded.has(node) && !reach.elsewhere.includes(node));
     for (const node of absent) say(`warning: the archive of ${node} is left out: ${this.reasonFor(node)}`);
 
     const skewsMs = [...folded.values()].map(({ skewMs }) => skewMs);
@@ -286,7 +308,8 @@ export class PointInTime {
     const lacking = new Set<string>();
     for (const placement of placements ?? coverage.layout.owners.keys()) {
       for (let partition = 0; partition < coverage.partitions; partition++) {
-        const { replicas, ready } = coverage.of(placement, partition);
+        const { replicas: all, ready } = coverage.of(placement, partition);
+        const replicas = all.filter((node) => !this.reach.elsewhere.includes(node));
         const readyNodes = ready.map(({ part }) => part.node);
         for (const node of lackingReplicas(replicas, present, readyNodes)) lacking.add(node);
       }

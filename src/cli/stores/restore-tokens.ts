@@ -7,7 +7,7 @@
  */
 import { existsSync, readdirSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { namesIn, readFile, runsIn } from "../../backup/archive/files.js";
+import { readFile, runsIn } from "../../backup/archive/files.js";
 import { withBackup } from "../../backup/backup-entries.js";
 import { type Backup, filesOf } from "../../backup/backup-folder.js";
 import type { RestoredStore } from "../../backup/restored-store.js";
@@ -36,14 +36,14 @@ export interface TokenSources {
   readonly data: string | undefined;
   readonly dir: string;
   readonly backups: readonly Backup[];
-  /** The folder with the nodes' archives, if they are replayed. */
-  readonly archive: string | undefined;
+  /** The nodes' archives, if they are replayed. */
+  readonly nodeFolders: readonly string[];
 }
 
 /** Writes the known revocations into the new stores, before these are put in place. */
 export function keepRevocations(
   plans: readonly { readonly files: readonly string[]; readonly store: RestoredStore }[],
-  { config, data, dir, backups, archive }: TokenSources,
+  { config, data, dir, backups, nodeFolders }: TokenSources,
 ): RestoredTokens {
   const unread: string[] = [];
   const attempt = <Result>(file: string, read: () => readonly Result[]) => {
@@ -58,7 +58,6 @@ export function keepRevocations(
   const tablesIn = (files: readonly string[]) => files.flatMap((file) => attempt(file, () => tableIn(file, config)));
   const present = tablesIn(storesOf(config, [config.data, data ?? config.data]));
   const known = [...present, ...tablesIn(backupFiles(dir, backups))];
-  const nodeFolders = archive === undefined ? [] : namesIn(archive).map((node) => join(archive, node));
   const headers = nodeFolders.flatMap((folder) =>
     attempt(folder, () => [...runsIn(folder).values()])
       .flatMap((files) => files.slice(-1))

@@ -55,7 +55,7 @@ export async function restore(words: readonly string[], options: RestoreOptions)
   const named = { ...nodesNamed(ids, options), path: configPath(options.config) };
   const given = backupsInFolders(dirs);
   const backups = given?.backups ?? [];
-  const point = await openPointInTime(given, options);
+  const point = await openPointInTime(given, { ...options, restored: named.nodes });
   const dir = given?.dir ?? point?.clusterFolder;
   if (dir === undefined) throw usage("name the folder of the backups, or a time in the archive with --as-of");
   try {
@@ -65,7 +65,7 @@ export async function restore(words: readonly string[], options: RestoreOptions)
         : await choosePoint(dir, point, named, options);
     return await writeStores(
       choice,
-      { config: named.config, data: options.data, dir, backups, archive: point?.clusterFolder },
+      { config: named.config, data: options.data, dir, backups, nodeFolders: point?.nodeFolders ?? [] },
       options,
     );
   } finally {

@@ -56,7 +56,7 @@ export function latestCutMs(reach: Reach, options: LatestOptions): number {
 function requireOneCluster(reach: Reach, periods: readonly RestorablePeriod[], options: ArchiveOptions): void {
   const ids = clusterIdsOf(reach.replays);
   if (ids.length <= 1) return;
-  const name = basename(reach.clusterFolder);
+  const name = reach.clusterName;
   const last = periods.at(-1);
   const othersEndMs = Math.max(...ids.filter((id) => id !== last?.clusterId).map((id) => reach.endOfClusterMs(id)));
   if (othersEndMs + (keepMsOf(name, options) ?? DEFAULT_KEEP_MS) >= (last?.toMs ?? 0)) {

@@ -2,11 +2,31 @@
  * The settings of the archive (backup/archive/), and the times at which all nodes cut it.
  */
 
+import type { NodeId } from "../ports.js";
+
 export interface ArchiveConfig {
-  readonly folder: string;
+  /** The folder of all nodes, or one for each datacenter. */
+  readonly folder: string | Readonly<Record<string, string>>;
   readonly keepMs: number;
   /** Whether each node backs itself up into the folder. */
   readonly hasOwnBackups: boolean;
+}
+
+/** The folder into which a node of the cluster file writes. The rules of that file demand one for each datacenter. */
+export function archiveRootOf(
+  { folder }: ArchiveConfig,
+  nodes: readonly { readonly id: NodeId; readonly datacenter: string }[],
+  node: NodeId,
+): string {
+  return typeof folder === "string"
+    ? folder
+    : (folder[nodes.find(({ id }) => id === node)?.datacenter ?? ""] as string);
+}
+
+/** All folders of an archive, each of them once. */
+export function archiveRootsOf(archive: ArchiveConfig | undefined): string[] {
+  const { folder = {} } = archive ?? {};
+  return typeof folder === "string" ? [folder] : [...new Set(Object.values(folder))];
 }
 
 export const DEFAULT_KEEP_MS: number = 7 * 86_400_000;

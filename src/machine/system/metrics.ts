@@ -231,7 +231,7 @@ const HINTS: Metrics = {
   murmur_hints_delivered_total: counter("Hints that were delivered to their replica."),
   murmur_hints_expired_total: counter("Hints dropped because they were too old."),
   murmur_hints_refused_total: counter("Hints that were not stored. Anti-entropy brings these records instead.", {
-    reason: "age, bytes, count, busy, disk, owed, malformed",
+    reason: "age, bytes, count, busy, disk, owed, malformed, foreign",
   }),
   murmur_hints_dropped_total: counter("Hints dropped for another reason than age.", {
     reason: "damaged, refused, stale, bound",

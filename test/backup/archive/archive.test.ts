@@ -67,7 +67,7 @@ test("at each cut, backup and archive equal the disk", async (context) => {
 
     const { dir } = cluster;
     const atMs = Date.parse(timeAt(seconds));
-    const replay = new Reach(dirname(node.folder), { dir, backups: backupsIn(dir) }).replays.findLast(
+    const replay = new Reach([dirname(node.folder)], { dir, backups: backupsIn(dir) }).replays.findLast(
       (each) => each.node === "n1" && includes(each, atMs),
     );
     const increment = join(cluster.folder, `${seconds}.db`);

@@ -150,7 +150,7 @@ export class ArchivedCluster {
   readonly file = join(this.folder, "cluster.yaml");
   readonly dir = join(this.folder, "backups");
   readonly config: ClusterConfig;
-  readonly archive: ArchiveConfig;
+  readonly archive: ArchiveConfig & { readonly folder: string };
   readonly nodes: readonly [ArchivedNode, ArchivedNode, ArchivedNode];
   /** Restored stores that write into the same archive. */
   copies: readonly ArchivedNode[] = [];
@@ -167,7 +167,7 @@ export class ArchivedCluster {
       `cluster: shop\npartitions: 8\nnodes: [${nodes}]\narchive: { folder: archive, keep: ${keep} }`,
     );
     this.config = loadConfig(this.file);
-    this.archive = this.config.archive as ArchiveConfig;
+    this.archive = this.config.archive as typeof this.archive;
     createRoot(this.archive.folder);
     this.layout = changeLayout(undefined, layoutSpecOf(this.config)) as Layout;
     this.nodes = [new ArchivedNode(this, "n1"), new ArchivedNode(this, "n2"), new ArchivedNode(this, "n3")];
@@ -247,7 +247,7 @@ export class ArchivedCluster {
       backup.add(id, { ...copyChanges(store, () => ({ files: earlier, target })), bytes: 0, chain, mark });
       noteBackup(dataDir, { folder, endedMs: this.clock.wallMs(), mark }, this.archive.keepMs);
     }
-    backup.finish(1, undefined, undefined, this.archive.folder);
+    backup.finish(1, undefined, undefined, [this.archive.folder]);
   }
 
   /** The restorable periods in seconds: `20-40 70-80`. */

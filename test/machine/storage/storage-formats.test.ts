@@ -329,6 +329,18 @@ describe("format 9", () => {
   });
 });
 
+test("a store of each kind of tables gets format 10 in place, and so does its backup and what is restored from that", async () => {
+  for (const format of [1, 3]) {
+    const dir = await filled(format);
+    await using(dir, (storage) => write(storage, [versionNoteOf(13)]));
+    const [backup, restored] = [join(temporaryFolder(), "store.db"), temporaryFolder()];
+    copyChanges(join(dir, "store.db"), () => ({ files: [], target: backup }));
+    copyState([backup], join(restored, "store.db"));
+    assert.equal(backupFormatOf([readPart("n1", "", [backup])]), 10);
+    for (const each of [dir, restored]) assert.deepEqual([headerOf(each).format, await using(each, unsound)], [10, []]);
+  }
+});
+
 describe("the upgrade of a store", () => {
   const identityOf = (dir: string) => using(dir, (storage) => storage.identity());
 
