@@ -2,8 +2,6 @@
  * The settings of the archive (backup/archive/), and the times at which all nodes cut it.
  */
 
-import type { NodeId } from "../ports.js";
-
 export interface ArchiveConfig {
   /** The folder of all nodes, or one for each datacenter. */
   readonly folder: string | Readonly<Record<string, string>>;
@@ -15,8 +13,8 @@ export interface ArchiveConfig {
 /** The folder into which a node of the cluster file writes. The rules of that file demand one for each datacenter. */
 export function archiveRootOf(
   { folder }: ArchiveConfig,
-  nodes: readonly { readonly id: NodeId; readonly datacenter: string }[],
-  node: NodeId,
+  nodes: readonly { readonly id: string; readonly datacenter: string }[],
+  node: string,
 ): string {
   return typeof folder === "string"
     ? folder

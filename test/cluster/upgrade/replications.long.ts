@@ -67,7 +67,7 @@ test("a new replication is refused beside the last release, and later gives all 
 
   for (const { id } of nodes) await cluster.drain(id);
   const restore = ["restore", folder, "--replace", "--config", cluster.file];
-  await assert.rejects(oldCommand(...restore), /format 10/);
+  await assert.rejects(oldCommand(...restore), /newer version of MurmurDB/);
   const { code, stderr } = await murmur(restore);
   assert.equal(code, 0, stderr);
   await assert.rejects(startAs(release, [n1]), /format 10/);

@@ -12,7 +12,7 @@ import { missingCopiesOf, missingCopiesText } from "../../../src/core/ring/missi
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { planOf, propose, settle, stateOf } from "./logged-cluster.js";
-import { addPlacement, create, EU, get, put, regional, US } from "./regional-cluster.js";
+import { addPlacement, create, EU, get, partsOf, put, regional, US } from "./regional-cluster.js";
 
 const IN_EU = { replication: { eu: 3 } };
 const KEYS = ["a", "b", "c", "d", "e", "f", "g", "h"];
@@ -66,8 +66,7 @@ test("a new disk that learns of a placement late does not count in it before it 
   // This is what the node has after it has caught up with peers that are behind.
   const member = cluster.member("n3");
   member.follow(topology);
-  // biome-ignore lint/complexity/useLiteralKeys: The parts of a node are private.
-  member["deps"].incarnation.readiness.makeAllReady();
+  partsOf(cluster, "n3").incarnation.readiness.makeAllReady();
   cluster.run(100);
   assert.equal(member.describe().rebuilding, 0);
   member.follow(later);

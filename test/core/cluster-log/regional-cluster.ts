@@ -4,6 +4,7 @@ import { type AddPlacement, hasPlacementFor, placementCommand } from "../../../s
 import { type BucketConfig, DEFAULT_HEDGE, type Replication } from "../../../src/core/config/cluster.js";
 import type { Level } from "../../../src/core/config/limits.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
+import type { NodeDeps } from "../../../src/core/node/wiring.js";
 import type { SimCluster, SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { textOf, utf8 } from "../../../src/util/bytes.js";
 import { founded, propose, stateOf } from "./logged-cluster.js";
@@ -22,6 +23,11 @@ export function regional(options: Partial<SimClusterOptions> = {}, spareIn: read
     place: (index) => ({ datacenter: datacenters[index] as string, rack: `r${index}` }),
     ...options,
   });
+}
+
+/** The private parts of a node, for situations that no sequence of faults brings about reliably. */
+export function partsOf(cluster: SimCluster, id: string): NodeDeps {
+  return Reflect.get(cluster.member(id), "deps");
 }
 
 export function addPlacement(cluster: SimCluster, replication: Replication, unused: number[] = []): void {

@@ -9,7 +9,7 @@ import { foreignCopy, markOf } from "../../../src/sim/checkers/residency.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { planOf, propose, settle } from "../cluster-log/logged-cluster.js";
-import { create, EU, get, put, regional, US } from "../cluster-log/regional-cluster.js";
+import { create, EU, get, partsOf, put, regional, US } from "../cluster-log/regional-cluster.js";
 
 const KEY = markOf("people");
 const IN_EU = { eu: 3 };
@@ -127,8 +127,7 @@ test("hints that lie elsewhere already follow their key to new replicas, without
   const cluster = withHintsAbroad();
   const keptInUs = () => US.map((id) => cluster.meter(id).sum("murmur_hints_kept_total"));
   const before = keptInUs();
-  // biome-ignore lint/complexity/useLiteralKeys: The parts of a node are private.
-  for (const id of US) cluster.member(id)["deps"].background.hintDelivery.stop();
+  for (const id of US) partsOf(cluster, id).background.hintDelivery.stop();
   cluster.network.heal();
   cluster.run(10_000);
   propose(cluster, "n1", planOf(cluster, "n1", [...US, "n6", "n7", "n8"]));
