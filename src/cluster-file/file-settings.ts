@@ -4,8 +4,8 @@
  */
 import { createHash } from "node:crypto";
 import { resolve } from "node:path";
-import { archiveRootOf } from "../core/config/archive.js";
 import type { FileSettings, SettingsReport } from "../api/reports/settings-reports.js";
+import { archiveRootOf } from "../core/config/archive.js";
 import type { BucketConfig, ClusterConfig, NodeConfig } from "../core/config/cluster.js";
 import { DEFAULT_LIMITS, type Limits } from "../core/config/limits.js";
 import { fieldsOf } from "../core/membership/shared-settings.js";
