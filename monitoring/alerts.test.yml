@@ -101,6 +101,23 @@ tests:
               summary: 7 rows have waited for n3 for an hour
               description: Start n3 if it is down; if it runs, `murmur hints` and its log say why it does not take them.
 
+  - name: a datacenter is cut off for a quarter of an hour and catches up, while another is always some seconds behind
+    interval: 1m
+    input_series:
+      - { series: 'murmur_datacenter_lag_seconds{job="murmur", instance="us1", datacenter="eu"}', values: '0+60x15 3x5' }
+      - { series: 'murmur_datacenter_lag_seconds{job="murmur", instance="ap1", datacenter="eu"}', values: '0x20' }
+      - { series: 'murmur_datacenter_lag_seconds{job="murmur", instance="us1", datacenter="ap"}', values: '4x20' }
+    alert_rule_test:
+      - { alertname: MurmurDatacenterBehind, eval_time: 7m, exp_alerts: [] }
+      - alertname: MurmurDatacenterBehind
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: murmur, datacenter: eu }
+            exp_annotations:
+              summary: The datacenter eu may lack the writes of the last 8m 0s
+              description: '`murmur status` says whether it is down or cut off, and whom that affects. Move no users there until it has caught up.'
+      - { alertname: MurmurDatacenterBehind, eval_time: 16m, exp_alerts: [] }
+
   - name: a disk fills up, and is full
     interval: 10m
     input_series:

@@ -94,6 +94,15 @@ groups:
           summary: '{{ $value }} rows have waited for {{ $labels.target }} for an hour'
           description: 'Start {{ $labels.target }} if it is down; if it runs, `murmur hints` and its log say why it does not take them.'
 
+      # Each node reports on the other datacenters, so a datacenter is covered even if Prometheus does not reach it.
+      - alert: MurmurDatacenterBehind
+        expr: max by (job, datacenter) (murmur_datacenter_lag_seconds) > 300
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The datacenter {{ $labels.datacenter }} may lack the writes of the last {{ $value | humanizeDuration }}'
+          description: '`murmur status` says whether it is down or cut off, and whom that affects. Move no users there until it has caught up.'
+
       - alert: MurmurDiskFillsUp
         expr: predict_linear(murmur_disk_free_bytes[6h], 86400) < 0
         for: 30m

@@ -379,6 +379,10 @@ const MEMBERS: Metrics = {
       peer: PEER,
     },
   ),
+  murmur_datacenter_lag_seconds: gauge(
+    "How far another datacenter is behind this node at most: it has all writes that this node had so long ago. It is 0 if it lacks none.",
+    { datacenter: "the datacenter that is behind" },
+  ),
   murmur_replica_lagging: gauge(
     "1 while this node, as a coordinator, asks a replica last because its writes or pings have lagged for 400 ms, or its writes time out. It is 0 for a node that is down or was removed.",
     { peer: "the replica, which may be this node" },
