@@ -7,6 +7,7 @@
  */
 
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
+import { isDeepStrictEqual } from "node:util";
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import { changedTokens } from "../../backup/archive/changed-tokens.js";
 import { clusterIdOf } from "../../core/cluster-log/founding.js";
@@ -183,7 +184,9 @@ export class Past implements Disposable {
   /** Whether an undo with these options would fold the ends of the mistake just as this rewind has. */
   private readsSameFiles(name: string, undo: RewindOptions): boolean {
     return (
-      this.isLimited && name === this.source.name && FILE_OPTIONS.every((each) => undo[each] === this.options[each])
+      this.isLimited &&
+      name === this.source.name &&
+      FILE_OPTIONS.every((each) => isDeepStrictEqual(undo[each], this.options[each]))
     );
   }
 }
