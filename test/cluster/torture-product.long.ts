@@ -4,7 +4,7 @@ import { describe, test } from "node:test";
 import { COVERAGE } from "./torture/product/coverage.js";
 import { LAST_RELEASE } from "./torture/product/earlier-release.js";
 import { runEpisode } from "./torture/product/episode.js";
-import { ACTIONS, drawScript } from "./torture/product/script.js";
+import { ACTIONS, drawScript, type Script } from "./torture/product/script.js";
 import { SYNC_FAULTS } from "./torture/schedule.js";
 import { reasonToSkip } from "./upgrade/releases.js";
 
@@ -12,7 +12,16 @@ import { reasonToSkip } from "./upgrade/releases.js";
  * When the cards change, choose seeds that pass the first test again, and whose steps restart few nodes. With an archive,
  * an episode would wait some minutes for its cuts.
  */
-const SCRIPTS = [2280, 3794].map((seed) => ({ ...drawScript(seed), hasArchive: false }));
+const SCRIPTS = [drawScript(2280, { hasRegions: false }), drawScript(3794, { hasRegions: false }), inRegions(128)].map(
+  (script) => ({ ...script, hasArchive: false }),
+);
+
+/** Such an episode has more nodes, so it takes only the steps that the others lack, and a drop beside them. */
+function inRegions(seed: number): Script {
+  const script = drawScript(seed, { hasRegions: true });
+  const kinds = ["cut region", "recreate", "work in a cut", "outage"];
+  return { ...script, steps: kinds.flatMap((kind) => script.steps.find((step) => step.kind === kind) ?? []) };
+}
 
 test("the fixed episodes have every action of an operator, the fault hold, and slow and hung syncs", () => {
   const kinds = SCRIPTS.flatMap(({ steps }) => steps.map(({ kind }): string => kind));
@@ -25,7 +34,8 @@ test("the fixed episodes have every action of an operator, the fault hold, and s
 test("a fixed episode has a heavy caller", () =>
   assert.ok(SCRIPTS.some(({ workloads }) => workloads.includes("heavy"))));
 
-describe("the guarantees hold for every door while an operator works", { concurrency: true }, () => {
+// This process carries the messages of all nodes, and on a busy machine it would be too slow for more episodes at once.
+describe("the guarantees hold for every door while an operator works", { concurrency: 2 }, () => {
   for (const script of SCRIPTS) {
     test(`seed ${script.seed}`, { skip: (script.isMixed && reasonToSkip(LAST_RELEASE)) || false }, async () => {
       const { failure, tally } = await runEpisode(script);

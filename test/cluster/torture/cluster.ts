@@ -12,6 +12,7 @@ import { DEFAULT_LIMITS, type Limits } from "../../../src/core/config/limits.js"
 import { computeLayout, isRefusal, type Layout, partitionOf } from "../../../src/core/ring/layout.js";
 import { layoutSpecOf } from "../../../src/core/ring/ring.js";
 import { UPDATED_TYPES } from "../../../src/sim/script/script.js";
+import type { ClusterOptions } from "../../../src/testing/options.js";
 import { lackingViews, type TestCluster } from "../../../src/testing/test-cluster.js";
 import type { TestNode } from "../../../src/testing/test-node.js";
 import { tokenOf } from "../../../src/util/hash.js";
@@ -22,6 +23,8 @@ import { Network } from "./network.js";
 export interface ClusterShape {
   readonly nodes: number;
   readonly replication: number;
+  /** For several datacenters: where the nodes and the spares are, how the replicas are divided, and the levels. */
+  readonly datacenters?: Pick<ClusterOptions, "nodes" | "replication" | "consistency">;
   readonly durability: Durability;
   /** How many more nodes have ports and proxies, so that they can join later. */
   readonly spares?: number;
@@ -87,10 +90,11 @@ export class TorturedCluster {
 
   static async create(shape: ClusterShape): Promise<TorturedCluster> {
     const folder = mkdtempSync(join(tmpdir(), "murmur-torture-"));
-    const { spares = 0, hasTokens = false, ...settings } = shape;
+    const { spares = 0, hasTokens = false, datacenters, ...settings } = shape;
     const { cluster, nodes } = await createCluster({
       ...settings,
       nodes: shape.nodes + spares,
+      ...datacenters,
       tokens: hasTokens ? { torture: ["admin", "read", "write"] } : undefined,
       partitions: PARTITIONS,
       limits: { pingIntervalMs, peerSilenceMsMax, ...LIMITS, ...shape.limits },
@@ -119,6 +123,25 @@ export class TorturedCluster {
 
   member(id: string): Member {
     return this.members.get(id) as Member;
+  }
+
+  /** The nodes of the cluster file that are in this datacenter. */
+  idsIn(datacenter: string): string[] {
+    return this.ids.filter((id) => this.member(id).datacenter === datacenter);
+  }
+
+  /**
+   * Cuts these nodes off from all others, until the returned function is called. A node may have learned a peer's real
+   * address, and so bypass its proxy. Therefore the nodes also drop each other's frames.
+   */
+  async cutOff(ids: readonly string[]): Promise<() => Promise<void>> {
+    const others = this.ids.filter((id) => !ids.includes(id));
+    this.network.cut(ids, others);
+    await Promise.all(this.ids.map((id) => this.member(id).ignore(ids.includes(id) ? others : ids)));
+    return async () => {
+      await Promise.all(this.ids.map((id) => this.member(id).ignore([])));
+      this.network.cut(ids, others, false, false);
+    };
   }
 
   /** The owners of a key. */

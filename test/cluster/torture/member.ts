@@ -21,6 +21,7 @@ export interface EarlierRelease {
 
 export class Member {
   readonly id: string;
+  readonly datacenter: string;
   readonly url: string;
   readonly dataDir: string;
   /** See synced.ts. */
@@ -47,6 +48,7 @@ export class Member {
     private readonly onCrash: (how: string) => void,
   ) {
     this.id = node.id;
+    this.datacenter = node.datacenter;
     this.url = node.url;
     this.dataDir = node.folder;
     this.noteFile = join(dirname(file), `${node.id}.synced`);
@@ -87,6 +89,15 @@ export class Member {
 
   resume(): void {
     this.node.signal("SIGCONT");
+  }
+
+  /** Lets the node drop the frames from and to these peers, and no others. */
+  ignore(peers: readonly string[]): Promise<void> {
+    for (const cut of [this.node.cutTo, this.node.cutFrom]) {
+      cut.clear();
+      for (const peer of peers) cut.add(peer);
+    }
+    return this.node.applyFaults();
   }
 
   /** Delays the syncs of the present process, if there is one, until the returned function is called. */

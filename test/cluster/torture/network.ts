@@ -48,9 +48,9 @@ export class Network {
     }
   }
 
-  /** Delays all messages from and to one node, or of none. `heal` does not end that. */
-  lag(id: string | undefined, lagMs: number): void {
-    for (const pair of this.pairs()) this.change(...pair, { lagMs: pair.some((each) => each === id) ? lagMs : 0 });
+  /** Delays all messages between each pair of nodes. `heal` does not end that. */
+  lag(lagMsOf: (from: string, to: string) => number): void {
+    for (const pair of this.pairs()) this.change(...pair, { lagMs: lagMsOf(...pair) });
   }
 
   /** Lets the path to one node lose large packets. Its connections then stall, are given up, and come back at once. */

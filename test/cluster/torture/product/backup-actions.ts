@@ -3,14 +3,13 @@ import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { happens } from "../../../../src/util/seeded-random.js";
 import { afterDrop, orderDrop } from "./bucket-actions.js";
-import { type Bucket, kindOf, msOf, type Settings, ttlOf } from "./buckets.js";
+import { type Bucket, kindOf, msOf, type Settings, TABLE, ttlOf } from "./buckets.js";
 import { restart } from "./cluster-actions.js";
 import type { Drawn } from "./coverage.js";
 import { earlierSiblingsOf, entriesOf, itemsOfExport } from "./entries.js";
 import { type Entries, effectsOf, nowMs, type Period, WHOLE_BUCKET } from "./model.js";
 import type { Operator } from "./operator.js";
 import { optionsOf } from "./requests.js";
-import { TABLE } from "./script.js";
 import { expectSettings, expectTokens } from "./settings-check.js";
 import { type Backup, Violation } from "./site.js";
 import * as table from "./table-actions.js";
@@ -42,23 +41,31 @@ export async function backUp(operator: Operator): Promise<Backup> {
   return backup;
 }
 
+/** Each of several datacenters backs up its own nodes into a folder of its own, at the same time as the others. */
 async function orderBackup(operator: Operator): Promise<Backup> {
   const { site } = operator;
-  const folder = join(site.cluster.folder, "backups");
+  const { cluster, datacenters } = site;
+  const folder = join(cluster.folder, "backups");
+  const wordsIn = (datacenter: string) => [`${folder}-${datacenter}`, ...cluster.idsIn(datacenter), "--together"];
+  const commands = datacenters.length === 0 ? [[folder]] : datacenters.map(wordsIn);
   const period = (await operator.order([
     async (doors) => {
       const beganMs = nowMs();
-      await doors.command("backup", [folder]);
+      const running = commands.map((words) => doors.command("backup", words));
+      // The next attempt must not meet a command of this one.
+      await Promise.allSettled(running);
+      await Promise.all(running);
       return { beganMs, endedMs: nowMs() };
     },
   ])) as Period;
-  return { folder, period, ...site.known() };
+  if (commands.length > 1) site.tally.count("regions: backups into several folders");
+  return { folders: commands.map(([each]) => each as string), period, ...site.known() };
 }
 
 /** Sets the cluster back to the last backup or to a cut, with the cluster file of that time. */
 export async function restore(operator: Operator, cut?: Backup): Promise<void> {
   const { site, random } = operator;
-  const { folder, asOf, period, settings, tokens } = cut ?? site.backup ?? (await backUp(operator));
+  const { folders, asOf, period, settings, tokens } = cut ?? site.backup ?? (await backUp(operator));
   const buckets = [...site.buckets.values()];
   await site.past.end();
   site.past.bank.setBack(new Map());
@@ -72,7 +79,7 @@ export async function restore(operator: Operator, cut?: Backup): Promise<void> {
       for (const [name, { isRevoked }] of site.tokens)
         if (!isRevoked && !tokens.includes(name)) site.tokens.delete(name);
       site.writeFile();
-      const words = [...(folder ? [folder] : []), "--replace", ...wordsOfCut(asOf)];
+      const words = [...folders, "--replace", ...wordsOfCut(asOf)];
       const { stdout } = await site.anyDoors(random).command("restore", words);
       site.past.hasWholeBank &&= JSON.parse(stdout).wholeTransactions;
     };
@@ -147,8 +154,8 @@ export async function follow(operator: Operator, advice: string): Promise<void> 
 }
 
 /** The options of `export` and `bucket rewind` that choose a backup or a cut. */
-export function wordsOf({ folder, asOf }: Backup): string[] {
-  return [...optionsOf({ "from-backup": folder }), ...wordsOfCut(asOf)];
+export function wordsOf({ folders, asOf }: Backup): string[] {
+  return [...folders.flatMap((folder) => ["--from-backup", folder]), ...wordsOfCut(asOf)];
 }
 
 /** A cut beside a wrong clock is rejected without this option. With it the command warns, and the bank checks that. */

@@ -33,8 +33,8 @@ const DEADLINE_MS = 30_000;
 /** Creates a bucket that was dropped. For one that is there, it asks for another type, which must change nothing. */
 export async function create(operator: Operator): Promise<void> {
   const { bucket, random } = operator;
-  if (bucket.settings.isDropped) return createAs(operator, drawDeclaration(random));
-  const declaration = drawDeclaration(random, drawKind(random, kindOf(bucket.settings)));
+  if (bucket.settings.isDropped) return createAs(operator, drawDeclaration(random, bucket));
+  const declaration = drawDeclaration(random, bucket, drawKind(random, kindOf(bucket.settings)));
   await operator.workloads.keepKeyIn(bucket, random);
   await operator.change(bucket.settings, async () => {
     const answer = await operator.order(creations(bucket.name, declaration), { endsWith: /conflict/ });
@@ -72,7 +72,7 @@ export function drop(operator: Operator): Promise<void> {
 export async function recreate(operator: Operator): Promise<void> {
   if (operator.bucket.settings.declared !== undefined) return drop(operator);
   await orderDrop(operator);
-  await createAs(operator, drawDeclaration(operator.random));
+  await createAs(operator, drawDeclaration(operator.random, operator.bucket));
 }
 
 export function afterDrop({ declared }: Settings): Settings {

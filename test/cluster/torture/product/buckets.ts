@@ -1,8 +1,10 @@
 /** What an operator may expect of the settings of a bucket, from what the cluster file and the commands have said. */
-import { happens, pick, type Random } from "../../../../src/util/seeded-random.js";
+import { happens, pick, type Random, type SeededRandom } from "../../../../src/util/seeded-random.js";
 import { parseDurationMs } from "../../../../src/util/text.js";
 import type { Shape } from "./entries.js";
+import type { Span } from "./levels.js";
 import { type Model, NEVER } from "./model.js";
+import { AT_HOME, countsOf, drawReplication, FEWER_AT_HOME, type Regions, spreadOf } from "./regions.js";
 
 interface Traits {
   readonly settings: { readonly type: string; readonly writes?: "agreed" };
@@ -25,6 +27,8 @@ const KINDS = {
 } as const satisfies Record<string, Traits>;
 export type BucketKind = keyof typeof KINDS;
 
+/** The table of DynamoDB's API. Steps name it as they name a bucket. */
+export const TABLE = "Orders";
 /** The bucket of the accounts in an episode with an archive. No step touches it. */
 export const BANK = "bank";
 export const INDEX = "byTag";
@@ -32,12 +36,13 @@ export const INDEX = "byTag";
 export const TTLS = ["1h", "5h", "30h"];
 /** The replication of the cluster, and that of some buckets. */
 export const REPLICAS = 3;
-export const FEWER_REPLICAS = 2;
+const FEWER_REPLICAS = 2;
 
 /** An entry of the cluster file, or the settings of a creation. */
 export interface Declaration {
   readonly kind: BucketKind;
-  readonly replication?: number | undefined;
+  /** A string has a number for each datacenter, in the words of the CLI. */
+  readonly replication?: number | string | undefined;
   readonly ttl?: string | undefined;
   readonly hasFeed: boolean;
   readonly hasIndex: boolean;
@@ -58,6 +63,8 @@ export interface Settings {
 
 export interface Bucket {
   readonly name: string;
+  /** The datacenters of the episode, if it has several. */
+  readonly regions?: Regions | undefined;
   readonly model: Model;
   settings: Settings;
 }
@@ -66,8 +73,33 @@ export function kindOf({ declared, created }: Settings): BucketKind {
   return (declared ?? created)?.kind ?? "register";
 }
 
-export function replicationOf({ declared, created }: Settings): number | undefined {
+export function replicationOf({ declared, created }: Settings): Declaration["replication"] {
   return (declared ?? created)?.replication;
+}
+
+export function fewerReplicasIn(regions: Regions | undefined): number | string {
+  return regions === undefined ? FEWER_REPLICAS : FEWER_AT_HOME;
+}
+
+export function isRegional({ name, regions }: Bucket): boolean {
+  return regions?.regional.includes(name) === true;
+}
+
+export function isAgreed({ name, settings }: Bucket): boolean {
+  return name === TABLE || traitsOf(kindOf(settings)).settings.writes !== undefined;
+}
+
+/** Undefined for a bucket whose replicas are all in one datacenter. */
+export function spanOf(bucket: Bucket): Span | undefined {
+  if (bucket.regions === undefined || isRegional(bucket)) return undefined;
+  const replication = replicationOf(bucket.settings);
+  const replicas = typeof replication === "string" ? countsOf(replication) : bucket.regions.nodes;
+  return { replicas, isAgreed: isAgreed(bucket) };
+}
+
+/** Whether the bucket's own level waits for only one of its datacenters. */
+export function writesLocally(bucket: Bucket): boolean {
+  return spanOf(bucket)?.isAgreed === false;
 }
 
 export function traitsOf(kind: BucketKind): Traits {
@@ -106,9 +138,15 @@ export function drawKind(random: Random, but?: BucketKind): BucketKind {
   );
 }
 
-export function drawDeclaration(random: Random, kind = drawKind(random)): Declaration {
+export function drawDeclaration(
+  random: SeededRandom,
+  { name, regions }: Pick<Bucket, "name" | "regions">,
+  kind = drawKind(random),
+): Declaration {
   const ttl = hasValues(kind) && happens(random, 0.4) ? pick(random, TTLS) : undefined;
-  const replication = bearsFewerReplicas(kind) && happens(random, 0.3) ? FEWER_REPLICAS : undefined;
+  const fewer = bearsFewerReplicas(kind) && happens(random, 0.3) ? FEWER_REPLICAS : undefined;
+  const replication =
+    regions === undefined ? fewer : drawReplication(random.fork(name), regions, name, fewer !== undefined);
   return { kind, replication, ttl, hasFeed: happens(random, 0.5), hasIndex: hasValues(kind) && happens(random, 0.5) };
 }
 
@@ -127,22 +165,31 @@ export function entryOf(name: string, { kind, replication, ttl, hasFeed, hasInde
   };
   return {
     ...traitsOf(kind).settings,
-    ...(replication && { replication }),
+    ...(replication && { replication: settingOf(replication) }),
     ...(ttl !== undefined && { ttl }),
     ...features,
   };
 }
 
+function settingOf(replication: number | string) {
+  return typeof replication === "string" ? countsOf(replication) : replication;
+}
+
 /** The part of the cluster file that is about buckets. A rule of Redis must not name a declared bucket of another type. */
-export function fileSettingsOf(buckets: readonly Bucket[]): object {
+export function fileSettingsOf(buckets: readonly Bucket[], regions: Regions | undefined, isMixed: boolean): object {
   const entries = buckets.flatMap(({ name, settings: { declared } }) =>
     declared ? [[name, entryOf(name, declared)]] : [],
   );
   const fitting = buckets.filter(({ settings: { declared } }) => !declared || traitsOf(declared.kind).redisShapes);
   const rules = fitting.map(({ name }) => ({ keys: `${name}:*`, bucket: name }));
-  // A new bucket can only have a replication that the cluster uses already.
+  // Beside the last release, a new bucket can only have a replication that the cluster uses already.
+  const unused = {
+    unused: { replication: settingOf(fewerReplicasIn(regions)) },
+    ...(regions &&
+      isMixed && { home: { replication: countsOf(AT_HOME) }, spread: { replication: countsOf(spreadOf(regions)) } }),
+  };
   return {
-    buckets: { unused: { replication: FEWER_REPLICAS }, [BANK]: { writes: "agreed" }, ...Object.fromEntries(entries) },
+    buckets: { ...unused, [BANK]: { writes: "agreed" }, ...Object.fromEntries(entries) },
     redis: { rules },
   };
 }

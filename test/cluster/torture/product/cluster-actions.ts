@@ -1,25 +1,26 @@
 /** What an operator does to the nodes: edits of the cluster file, changes of the members, the upgrade, tokens and repairs. */
 import { MurmurError } from "../../../../src/client/client.js";
-import { happens, pick, type Random, shuffled } from "../../../../src/util/seeded-random.js";
+import { happens, pick, type SeededRandom, shuffled } from "../../../../src/util/seeded-random.js";
 import { drop, recreate } from "./bucket-actions.js";
 import {
   type Bucket,
   bearsFewerReplicas,
   drawDeclaration,
   drawKind,
+  fewerReplicasIn,
   kindOf,
   newSettings,
+  REPLICAS,
   replicationOf,
   type Settings,
+  TABLE,
 } from "./buckets.js";
 import type { Doors } from "./doors.js";
 import type { Operator, Order } from "./operator.js";
-import { TABLE } from "./script.js";
 import { expectTokens } from "./settings-check.js";
 import { type Site, Violation } from "./site.js";
 
 const WHOLE_MS_MAX = 90_000;
-const MEMBERS_MIN = 3;
 const SHARES = {
   declaredAgain: 0.7,
   editedLine: 0.9,
@@ -40,7 +41,7 @@ export async function edit(operator: Operator): Promise<void> {
   for (const bucket of site.buckets.values()) {
     const isDrawn = bucket === operator.bucket || happens(random, SHARES.editedLine);
     if (!isDrawn || bucket.name === TABLE || bucket.settings.isDropped) continue;
-    const settings = withOtherLine(random, bucket.settings);
+    const settings = withOtherLine(random, bucket);
     await operator.workloads.keepKeyIn(bucket, random);
     if (kindOf(settings) === kindOf(bucket.settings)) edited.push({ ...bucket, settings });
     else if ((await refusalOf(operator, [{ ...bucket, settings }])) === undefined) {
@@ -50,13 +51,14 @@ export async function edit(operator: Operator): Promise<void> {
   await applyEdit(operator, edited);
 }
 
-function withOtherLine(random: Random, before: Settings): Settings {
+function withOtherLine(random: SeededRandom, bucket: Bucket): Settings {
+  const before = bucket.settings;
   const kind = happens(random, SHARES.otherType) ? drawKind(random) : kindOf(before);
   // Only a change of the layout gives a bucket with keys another replication.
   const replication = replicationOf(before);
   const isRemoved =
     before.declared !== undefined && before.created?.replication === replication && happens(random, SHARES.removedLine);
-  const declared = isRemoved ? undefined : { ...drawDeclaration(random, kind), replication };
+  const declared = isRemoved ? undefined : { ...drawDeclaration(random, bucket, kind), replication };
   // What the file no longer declares ends, and what a command has made stays.
   const has = (feature: "hasFeed" | "hasIndex") =>
     declared?.[feature] === true || (before[feature] === true && !before.declared?.[feature]);
@@ -73,8 +75,9 @@ export async function retype(operator: Operator): Promise<void> {
   // A declared bucket keeps its replication through a drop.
   const replication = replicationOf(bucket.settings);
   let kind = drawKind(random, kindOf(bucket.settings));
-  while (replication !== undefined && !bearsFewerReplicas(kind)) kind = drawKind(random, kindOf(bucket.settings));
-  const settings = newSettings("declared", { ...drawDeclaration(random, kind), replication });
+  while (replication === fewerReplicasIn(bucket.regions) && !bearsFewerReplicas(kind))
+    kind = drawKind(random, kindOf(bucket.settings));
+  const settings = newSettings("declared", { ...drawDeclaration(random, bucket, kind), replication });
   await operator.workloads.without([bucket.name], async () => {
     await drop(operator);
     await applyEdit(operator, [{ ...bucket, settings }]);
@@ -85,7 +88,11 @@ export async function retype(operator: Operator): Promise<void> {
 async function declareAgain(operator: Operator): Promise<void> {
   const { bucket, random } = operator;
   await drop(operator);
-  const declaration = drawDeclaration(random, pick(random, ["register", "register", "siblings", "agreed"] as const));
+  const declaration = drawDeclaration(
+    random,
+    bucket,
+    pick(random, ["register", "register", "siblings", "agreed"] as const),
+  );
   const declare = () => applyEdit(operator, [{ ...bucket, settings: newSettings("declared", declaration) }]);
   // Redis' clients cannot use siblings. The new file has no rule for their keys, which then go to the default bucket.
   await (declaration.kind === "siblings" ? operator.workloads.without([bucket.name], declare, "redis") : declare());
@@ -153,9 +160,10 @@ export async function upgrade(operator: Operator): Promise<void> {
 export async function addNode(operator: Operator): Promise<void> {
   const { site, random } = operator;
   const { cluster } = site;
-  const node = cluster.members.keys().find((id) => !cluster.ids.includes(id));
-  if (node === undefined) return removeNode(operator);
-  const member = happens(random, SHARES.replaced) ? pick(random, cluster.ids) : undefined;
+  const spares = [...cluster.members.values()].filter(({ id }) => !cluster.ids.includes(id));
+  if (spares.length === 0) return removeNode(operator);
+  const { id: node, datacenter } = pick(random.fork("spare"), spares);
+  const member = happens(random, SHARES.replaced) ? pick(random, cluster.idsIn(datacenter)) : undefined;
   operator.say(`${node} joins${member === undefined ? "" : ` in the place of ${member}`}`);
   site.backup = undefined;
   cluster.ids = [...cluster.ids, node];
@@ -176,9 +184,9 @@ export async function addNode(operator: Operator): Promise<void> {
 /** Removes a member, running or dead. The smallest cluster grows first. */
 export async function removeNode(operator: Operator): Promise<void> {
   const { site, random } = operator;
-  if (site.cluster.ids.length === MEMBERS_MIN) await addNode(operator);
-  if (site.cluster.ids.length === MEMBERS_MIN) return;
-  const node = pick(random, site.cluster.ids);
+  if (removableIn(site).length === 0) await addNode(operator);
+  if (removableIn(site).length === 0) return;
+  const node = pick(random, removableIn(site));
   const isDead = happens(random, SHARES.dead);
   operator.say(`${node} leaves${isDead ? " as dead" : ""}`);
   site.backup = undefined;
@@ -187,6 +195,14 @@ export async function removeNode(operator: Operator): Promise<void> {
     (doors) => doors.command("layout remove", [node]),
     (doors) => doors.http("POST /v1/layout/remove", { query: { node } }),
   ]);
+}
+
+/** The members of the datacenters that have more nodes than replicas. */
+function removableIn({ cluster, script }: Site): string[] {
+  return cluster.ids.filter((id) => {
+    const { datacenter } = cluster.member(id);
+    return cluster.idsIn(datacenter).length > (script.regions?.nodes[datacenter] ?? REPLICAS);
+  });
 }
 
 async function changeLayout(

@@ -14,7 +14,7 @@ import { type Site, Violation } from "./site.js";
 
 const NAME = "converted";
 const WRITE_GAP_MS = 10;
-/** These steps may take the only copy of a write at ONE. */
+/** These steps may take the only copy of a write at ONE, or in a small datacenter. */
 const LOSING: readonly string[] = ["wipe", "old copy", "bit rot", "power loss", "remove node"];
 
 const CONVERSIONS: readonly Order[] = [
@@ -82,7 +82,8 @@ class Writer {
   async run(): Promise<void> {
     const { site } = this.operator;
     const random = this.operator.random.fork("writer");
-    const levels = site.script.steps.some(({ kind }) => LOSING.includes(kind)) ? ["QUORUM"] : ["ONE", "QUORUM"];
+    const weak = site.script.regions === undefined ? ["ONE"] : ["ONE", "LOCAL_QUORUM"];
+    const levels = site.script.steps.some(({ kind }) => LOSING.includes(kind)) ? ["QUORUM"] : [...weak, "QUORUM"];
     for (let count = 0; !this.isStopped && !site.hasFailed; count++) {
       const key = `k${count}`;
       const options = { consistency: pick(random, levels), timeoutMs: 5000 };

@@ -107,12 +107,12 @@ export const COVERAGE = {
     drawn: [
       ...["get", "put", "delete", "create", "compareAndSet", "update", "add", "editSet", "editMap", "batch"],
       ...["transact", "transaction", "eachCell", "clearCells", "deleteAllCells", "eachKey", "index", "changes"],
-      ...["getMany", "session", "has", "field", "entries", "ready", "touch", "deleteAll"],
+      ...["getMany", "session", "has", "field", "entries", "ready", "touch", "deleteAll", "watch"],
       ...["createBucket", "alterBucket", "dropBucket", "createIndex", "dropIndex"],
     ],
     readOnly: `
       bucket, describeBucket, listBuckets, listIndexes, stats, close, name, exists, count, elements, fields,
-      size, keys, range, countCells, watch`,
+      size, keys, range, countCells`,
     excused: {
       "it sends the same request as a method that is drawn": "addMany, addTo, removeFrom, deleteCells",
       [LOCKS]: "lock, lead",
@@ -188,10 +188,19 @@ const LOG_ENTRIES: Readonly<Record<Command["kind"], true | string>> = {
   "fence-buckets": true,
   "forget-buckets": true,
   convert: true,
-  "add-placement": "each bucket of an episode has a replication that the cluster begins with",
+  "add-placement": true,
   cancel: LAYOUTS,
   recover: LOSS,
 };
+
+/** What only an episode in several datacenters does. */
+const IN_REGIONS = [
+  "cuts with services",
+  "disks searched beside a node that is down",
+  "clients that have fallen back and returned",
+  "all writes have arrived",
+  "backups into several folders",
+] as const;
 
 /** The actions that need meet no workload. */
 export const EXCUSED_PAIRS: Readonly<Partial<Record<Action, string>>> = {
@@ -203,6 +212,7 @@ export function drawnNames(): string[] {
   const ofDoors = Object.entries(COVERAGE).flatMap(([door, { drawn }]) => drawn.map((name) => `${door} ${name}`));
   return [
     ...ofDoors,
+    ...IN_REGIONS.map((name) => `regions: ${name}`),
     ...Object.entries(LOG_ENTRIES).flatMap(([kind, isDrawn]) => (isDrawn === true ? `log ${kind}` : [])),
   ];
 }

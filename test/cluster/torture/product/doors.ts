@@ -19,6 +19,10 @@ export interface DoorOptions {
   readonly timeoutMs: number;
   /** Whether the client stays with this address, and does not learn those of the other nodes. */
   readonly onlyGivenNodes: boolean;
+  /** The datacenter of the node, if there are several. */
+  readonly datacenter?: string | undefined;
+  /** The datacenters to which the client falls back. */
+  readonly fallbacks?: readonly string[] | undefined;
   readonly priority?: RequestPriority;
   /** The cluster file, for the commands that work on files. */
   readonly file: string;
@@ -60,9 +64,15 @@ export class Doors {
     private readonly options: DoorOptions,
   ) {}
 
+  /** The datacenter that serves the requests, if that is certain. */
+  get datacenter(): string | undefined {
+    return this.options.fallbacks === undefined ? this.options.datacenter : undefined;
+  }
+
   client<Result>(method: Drawn<"client">, call: (db: MurmurClient) => Promise<Result>): Promise<Result> {
-    const { url, token, timeoutMs, onlyGivenNodes, priority } = this.options;
-    this.db ??= new MurmurClient({ nodes: [url], token, timeoutMs, onlyGivenNodes, priority });
+    const { url, token, timeoutMs, onlyGivenNodes, priority, datacenter: own, fallbacks } = this.options;
+    const datacenter = fallbacks === undefined ? own : [own as string, ...fallbacks];
+    this.db ??= new MurmurClient({ nodes: [url], token, timeoutMs, onlyGivenNodes, priority, datacenter });
     return this.noted(`client ${method}`, call(this.db));
   }
 

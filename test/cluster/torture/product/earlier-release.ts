@@ -11,7 +11,11 @@ export const LAST_RELEASE = RELEASES.at(-1) as Release;
  * The faults of 0.12.0, each with what an episode leaves out while such a node runs (`Site.excuses`). The
  * notes for the upgrade must tell operators the same. Empty this table when another release becomes the last.
  */
-export const KNOWN_FAULTS = {} as const;
+export const KNOWN_FAULTS = {
+  residency: "it keeps hints of a regional bucket in other datacenters, so keys and values get no mark",
+  "local agreed read": "it serves an agreed bucket that spans datacenters from one of them, so reads name QUORUM",
+  "region alone": "its feeds, sessions and creations of buckets need other datacenters, so a cut promises nothing",
+} as const;
 export type KnownFault = keyof typeof KNOWN_FAULTS;
 
 export async function lastRelease(): Promise<EarlierRelease> {

@@ -73,13 +73,22 @@ export function documentOf(id: number): { readonly id: number; readonly tag: str
   return { id, tag, tags: [tag] };
 }
 
+/** The keys of Redis' clients begin with the name of their bucket. */
+function canBeExtended(key: string): boolean {
+  return /^[csm][^:]*$/.test(key);
+}
+
+/** What a change of a counter, set or map says of its expiry. A collection of Redis' clients follows other rules. */
+export function lifeOf(key: string, ttlMs?: number): Pick<Effect, "ttlMs" | "isExtensible"> {
+  return canBeExtended(key) ? { ttlMs, isExtensible: true } : { ttlMs: "any" };
+}
+
 /** Of siblings the last one counts, which no acknowledged write can have replaced. */
 export function entriesOf(items: readonly Item[]): Entries {
   const entries = new Map<string, Entry>();
   for (const item of items) {
     const { value, expiresAtMs } = plainOf(item);
-    // The keys of Redis' clients begin with the name of their bucket.
-    const isExtensible = /^[csm][^:]*$/.test(item.key);
+    const isExtensible = canBeExtended(item.key);
     for (const [part, number] of partsOf(item, value)) {
       const slot = slotOf(item.key, part);
       if (!(number < (entries.get(slot)?.value ?? 0))) entries.set(slot, { value: number, expiresAtMs, isExtensible });

@@ -1,5 +1,5 @@
 /**
- * One episode: three new nodes, workloads through every door, the steps of a script, and the final checks. It ends at the
+ * One episode: a new cluster, workloads through every door, the steps of a script, and the final checks. It ends at the
  * first violation, and then keeps its folder with the script up to there, the history, the nodes' logs and their data.
  */
 import { writeFileSync } from "node:fs";
@@ -12,15 +12,17 @@ import type { Kind as Fault } from "../schedule.js";
 import { Torturer } from "../torturer.js";
 import * as backups from "./backup-actions.js";
 import * as buckets from "./bucket-actions.js";
-import { msOf, REPLICAS, ttlOf } from "./buckets.js";
+import { msOf, REPLICAS, TABLE, ttlOf } from "./buckets.js";
 import * as nodes from "./cluster-actions.js";
 import { convert } from "./conversion.js";
 import { lastRelease } from "./earlier-release.js";
 import { checkAll, checkLogs } from "./final-checks.js";
 import { Operator } from "./operator.js";
 import { checkPast } from "./past-checks.js";
+import { cutRegion, outage, workInCut } from "./region-actions.js";
+import { shapeOf } from "./regions.js";
 import { rewind } from "./rewind-actions.js";
-import { type Action, isAction, type Script, type Step, TABLE } from "./script.js";
+import { type Action, isAction, type Script, type Step } from "./script.js";
 import { expectSameStep } from "./settings-check.js";
 import { Site, Violation } from "./site.js";
 import { strayFile } from "./stray-file.js";
@@ -84,6 +86,9 @@ const RULES: Readonly<Record<Action, ActionRule>> = {
   "add node": { perform: nodes.addNode, locks: ["nodes", "disks"] },
   "remove node": { perform: nodes.removeNode, locks: ["nodes", "disks"] },
   upgrade: { perform: nodes.upgrade, locks: ["nodes"] },
+  "cut region": { perform: cutRegion, locks: ["nodes"] },
+  "work in a cut": { perform: workInCut, locks: ["nodes"] },
+  outage: { perform: outage, locks: ["nodes", "disks"] },
 };
 
 /** An episode stops and starts some twenty nodes, so they wait less for their peers and for held requests. */
@@ -95,6 +100,8 @@ const RISKY: readonly Step["kind"][] = [...DAMAGING, "clock", "restore", "remove
 const LAG_MS = 40;
 /** With much more, a busy machine lets the laggard seem dead. */
 const BURST_LAG_MS = 250;
+/** While there is a lag, a message to another datacenter takes at least this long. */
+const DISTANCE_MS = 15;
 const FAULT_MS = { least: 1000, most: 3000 };
 /** After a step the workloads get this long to fill what it has emptied. */
 const BREATH_MS = 300;
@@ -102,9 +109,7 @@ const TIMES_MAX = 4;
 
 export async function runEpisode(script: Script): Promise<Outcome> {
   const cluster = await TorturedCluster.create({
-    nodes: 3,
-    spares: 2,
-    replication: REPLICAS,
+    ...(script.regions ? shapeOf(script.regions) : { nodes: 3, spares: 2, replication: REPLICAS }),
     durability: "group",
     hasTokens: true,
     limits: { ...LIMITS, ...script.listBounds },
@@ -113,6 +118,7 @@ export async function runEpisode(script: Script): Promise<Outcome> {
   const { site } = episode;
   await site.guard(() => episode.run());
   await site.guard(async () => checkLogs(site));
+  await site.guard(async () => site.checkResidency());
   const [violation] = cluster.violations;
   await Promise.all([...cluster.members.values()].map((member) => member.kill()));
   await site.close();
@@ -213,17 +219,26 @@ class Episode {
       });
       for (const lock of locks) this.holders.set(lock, taken);
       this.running.push(taken.then(onEnds[index]));
-      await (step.overlaps ? sleep(BREATH_MS) : Promise.all(this.running));
+      await (step.overlaps ? sleep(BREATH_MS) : this.awaitSteps());
       site.flush();
     }
+    await this.awaitSteps();
+  }
+
+  private async awaitSteps(): Promise<void> {
     await Promise.all(this.running);
+    this.site.checkResidency();
   }
 
   private setLag(lagMs: number): void {
-    this.site.cluster.network.lag(this.site.laggard, lagMs);
+    const { cluster, laggard } = this.site;
+    cluster.network.lag((from, to) => {
+      if (from === laggard || to === laggard) return lagMs;
+      return cluster.member(from).datacenter === cluster.member(to).datacenter ? 0 : Math.min(lagMs, DISTANCE_MS);
+    });
   }
 
-  /** A node that has not heard of a drop serves the dropped bucket at ONE. So a risk lasts until all have heard. */
+  /** A node that has not heard of a drop serves the dropped bucket. So a risk lasts until all have heard. */
   private async withRisks(
     { kind, bucket: name }: Pick<Step, "kind" | "bucket">,
     work: () => Promise<unknown>,
@@ -231,8 +246,8 @@ class Episode {
     const { site } = this;
     const bucket = site.bucket(name);
     const isRedefined = isAction(kind) && (RULES[kind].drops || bucket.settings.isDropped);
-    const risked = RISKY.includes(kind) ? [...site.buckets.values()] : isRedefined ? [bucket] : [];
-    const ends = risked.map(({ model }) => model.beginRisk());
+    const ends = RISKY.includes(kind) ? [...site.buckets.values()].map(({ model }) => model.beginRisk("loss")) : [];
+    if (isRedefined) ends.push(bucket.model.beginRisk("drop"));
     await work();
     if (ends.length > 0) await expectSameStep(site);
     for (const end of ends) end();

@@ -7,9 +7,9 @@
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Random, SeededRandom, shuffled } from "../../../../src/util/seeded-random.js";
+import { pick, type Random, SeededRandom, shuffled } from "../../../../src/util/seeded-random.js";
 import { backUp, bringBack, restore } from "./backup-actions.js";
-import { type Bucket, kindOf, traitsOf } from "./buckets.js";
+import { type Bucket, isAgreed, kindOf, TABLE, traitsOf, writesLocally } from "./buckets.js";
 import { edit, upgrade } from "./cluster-actions.js";
 import { checkerOfConverted } from "./conversion.js";
 import type { Doors } from "./doors.js";
@@ -18,10 +18,9 @@ import type { Level } from "./levels.js";
 import { type Entries, nowMs, showEntry, WHOLE_BUCKET } from "./model.js";
 import type { Operator } from "./operator.js";
 import { all, find, getItem, readMany, readRow, scanOrQuery, walk } from "./requests.js";
-import { type Action, TABLE } from "./script.js";
+import type { Action } from "./script.js";
 import { expectSettings, expectTokens } from "./settings-check.js";
 import { type Site, Violation } from "./site.js";
-import { isAgreed } from "./workloads.js";
 
 const TAGS = [documentOf(0).tag, documentOf(1).tag];
 
@@ -36,6 +35,7 @@ export async function checkAll(operatorOf: (action: Action, bucket?: string) => 
     await Promise.all(present.map((bucket) => checkBucket(operator, bucket, when)));
     await checkConverted(when);
   };
+  await Promise.all(present.filter(writesLocally).map((bucket) => expectArrival(operator, bucket)));
   await Promise.all(present.filter((bucket) => !isAgreed(bucket)).map((bucket) => readAtAll(operator, bucket)));
   await checkBuckets("at the end");
   await expectTokens(site);
@@ -61,6 +61,19 @@ export function checkLogs({ cluster }: Site): void {
   const [line] =
     /^.*internal error in a request.*(\n.*){0,5}/m.exec(readFileSync(join(cluster.folder, "nodes.log"), "utf8")) ?? [];
   if (line !== undefined) throw new Violation(`internal error: ${line}`);
+}
+
+/** Each datacenter must come to have the writes of all others. A local read does not fetch them from there. */
+async function expectArrival({ site, random }: Operator, bucket: Bucket): Promise<void> {
+  for (const datacenter of site.datacenters) {
+    await site.until("arrival", async () => {
+      const beganMs = nowMs();
+      const found = entriesOf(await readAll(site.doorsOf(pick(random, site.cluster.idsIn(datacenter))), bucket));
+      const fault = bucket.model.faultOf(found, { strength: "ALL", beganMs, endedMs: nowMs() }, WHOLE_BUCKET);
+      return fault && `in ${bucket.name} in ${datacenter}, ${fault}`;
+    });
+    site.tally.count("regions: all writes have arrived");
+  }
 }
 
 /** This read must find the writes at ONE, and its repair keeps them from turning up after the reference was taken. */

@@ -5,9 +5,10 @@
 import { MurmurError } from "../../../../src/client/client.js";
 import { DEFAULT_LIMITS } from "../../../../src/core/config/limits.js";
 import { below, between, pick, type Random, shuffled } from "../../../../src/util/seeded-random.js";
-import { type Bucket, type BucketKind, hasValues, kindOf, traitsOf } from "./buckets.js";
+import { type Bucket, type BucketKind, hasValues, kindOf, spanOf, traitsOf } from "./buckets.js";
 import { type Doors, errorOf } from "./doors.js";
-import { documentOf, LETTERS, PRESENT, type Shape, slotOf } from "./entries.js";
+import { documentOf, LETTERS, lifeOf, PRESENT, type Shape, slotOf } from "./entries.js";
+import { reachOf } from "./levels.js";
 import { type Effect, WHOLE_BUCKET } from "./model.js";
 import { find, type Place, readMany, walk } from "./requests.js";
 import type { Site } from "./site.js";
@@ -37,7 +38,6 @@ const FURTHER_TAGS = 4000;
 const PAGE_ENTRIES = 1000;
 const ROWS = 2;
 const SHARED_CELLS = ["a", "b", "c", "d"];
-const CONSISTENCY = "QUORUM";
 
 export function bearsHeavyCaller(kind: BucketKind): boolean {
   return hasValues(kind) || kind === "set" || kind === "redis";
@@ -75,35 +75,39 @@ async function untilAllEnd(requests: readonly Promise<unknown>[]): Promise<void>
 
 async function write({ site, bucket, doors }: Burst, effects: Effect[], sent: Promise<unknown>): Promise<void> {
   const shown = `${bucket.name} ${effects.map(({ scope, value }) => `${scope}${value}`).join(" ")}`;
+  const reach = reachOf(undefined, spanOf(bucket), doors.datacenter);
   try {
-    await bucket.model.write(effects, () => sent);
+    await bucket.model.write(effects, () => sent, reach);
   } catch (error) {
     const isRefused = error instanceof MurmurError && !error.mayHaveApplied;
     site.note(`${doors.who} ${isRefused ? "was refused" : "may have written"} ${shown}`);
     throw error;
   }
   site.note(`${doors.who} has written ${shown}`);
-  site.tally.count(`heavy writes at ${CONSISTENCY}`);
+  site.tally.count(`heavy writes at ${reach.strength}`);
 }
 
-async function read({ site, bucket }: Burst, scope: string | undefined, fetch: Parameters<Site["read"]>[3]) {
-  await site.read("large read", bucket, scope, fetch);
-  site.tally.count(`heavy reads at ${CONSISTENCY}`);
+async function read({ site, bucket, doors }: Burst, scope: string | undefined, fetch: Parameters<Site["read"]>[3]) {
+  const reach = reachOf(undefined, spanOf(bucket), doors.datacenter);
+  await site.read("large read", bucket, scope, fetch, reach);
+  site.tally.count(`heavy reads at ${reach.strength}`);
 }
 
-function placesIn({ name, settings }: Bucket): Place[] {
+function placesIn({ site, bucket }: Burst): Place[] {
+  const { name, settings } = bucket;
+  const mark = site.markOf(bucket);
   const shape = traitsOf(kindOf(settings)).shape as Shape;
   return Array.from({ length: BATCH_ITEMS }, (_, index) => {
-    if (shape !== "row") return { bucket: name, key: LETTERS[shape] + index };
+    if (shape !== "row") return { bucket: name, key: LETTERS[shape] + mark + index };
     const cell = Math.floor(index / ROWS);
-    return { bucket: name, key: LETTERS.row + (index % ROWS), sort: SHARED_CELLS[cell] ?? `h${cell}` };
+    return { bucket: name, key: LETTERS.row + mark + (index % ROWS), sort: SHARED_CELLS[cell] ?? `h${cell}` };
   });
 }
 
 function writeBatch(burst: Burst): Promise<unknown> {
-  const { site, bucket, doors } = burst;
-  const writes = placesIn(bucket).map((place) => ({ ...place, value: documentOf(site.nextId()) }));
-  const sent = doors.client("batch", (db) => db.batch({ writes }, { w: CONSISTENCY }));
+  const { site, doors } = burst;
+  const writes = placesIn(burst).map((place) => ({ ...place, value: documentOf(site.nextId()) }));
+  const sent = doors.client("batch", (db) => db.batch({ writes }));
   const outcomeOf = async (index: number) => {
     const outcome = (await sent).writes[index];
     if (!outcome?.ok) throw outcome?.error;
@@ -117,28 +121,28 @@ function writeBatch(burst: Burst): Promise<unknown> {
 
 function putLargeValue(burst: Burst): Promise<unknown> {
   const { site, bucket, doors, random } = burst;
-  const { key, sort } = placesIn(bucket)[below(random, LARGE_PLACES)] as Place;
+  const { key, sort } = placesIn(burst)[below(random, LARGE_PLACES)] as Place;
   const filling = "x".repeat(between(random, VALUE_BYTES.least, VALUE_BYTES.most));
   const value = { ...documentOf(site.nextId()), filling };
   for (let index = 0; index < FURTHER_TAGS; index++) value.tags.push(`${value.id}-${index}`);
-  const sent = doors.client("put", (db) => db.bucket(bucket.name).put(key, value, { sort, consistency: CONSISTENCY }));
+  const sent = doors.client("put", (db) => db.bucket(bucket.name).put(key, value, { sort }));
   return write(burst, [{ scope: slotOf(key, sort), value: value.id }], sent);
 }
 
 function readBatch(burst: Burst): Promise<unknown> {
-  const places = placesIn(burst.bucket).map((place) => ({ ...place, consistency: CONSISTENCY }) as const);
+  const places = placesIn(burst);
   const sent = readMany(burst.doors, places);
   const itemsAt = async ({ key, sort }: Place) => (await sent).filter((item) => item.key === key && item.sort === sort);
   return untilAllEnd(places.map((place) => read(burst, slotOf(place.key, place.sort), () => itemsAt(place))));
 }
 
 function listEntries(burst: Burst): Promise<unknown> {
-  return read(burst, WHOLE_BUCKET, () => walk(burst.doors, burst.bucket.name, PAGE_ENTRIES, CONSISTENCY));
+  return read(burst, WHOLE_BUCKET, () => walk(burst.doors, burst.bucket.name, PAGE_ENTRIES));
 }
 
 function queryIndex(burst: Burst): Promise<unknown> {
   const { tag } = documentOf(below(burst.random, 2));
-  return read(burst, undefined, () => find(burst.doors, burst.bucket.name, tag, CONSISTENCY));
+  return read(burst, undefined, () => find(burst.doors, burst.bucket.name, tag));
 }
 
 /** The elements have names of the greatest length, so that few of them make a large set. */
@@ -147,21 +151,19 @@ function drawElements(random: Random, key: string): { names: string[]; effects: 
   const parts = shuffled(random, all).slice(0, ADDED_ELEMENTS);
   return {
     names: parts.map((part) => part.padEnd(DEFAULT_LIMITS.elementBytesMax, ".")),
-    effects: parts.map((part) => ({ scope: slotOf(key, part), value: PRESENT, ttlMs: "any" })),
+    effects: parts.map((part) => ({ scope: slotOf(key, part), value: PRESENT, ...lifeOf(key) })),
   };
 }
 
 function addElements(burst: Burst): Promise<unknown> {
-  const key = `${LETTERS.set}0`;
+  const key = `${LETTERS.set}${burst.site.markOf(burst.bucket)}0`;
   const { names, effects } = drawElements(burst.random, key);
-  const sent = burst.doors.client("editSet", (db) =>
-    db.bucket(burst.bucket.name, { w: CONSISTENCY }).editSet(key, { add: names }),
-  );
+  const sent = burst.doors.client("editSet", (db) => db.bucket(burst.bucket.name).editSet(key, { add: names }));
   return write(burst, effects, sent);
 }
 
 function addMembers(burst: Burst): Promise<unknown> {
-  const key = `${burst.bucket.name}:${LETTERS.set}0`;
+  const key = `${burst.bucket.name}:${LETTERS.set}${burst.site.markOf(burst.bucket)}0`;
   const { names, effects } = drawElements(burst.random, key);
   return write(burst, effects, burst.doors.redis(["SADD", key, ...names]));
 }
@@ -169,7 +171,7 @@ function addMembers(burst: Burst): Promise<unknown> {
 function setInPipeline(burst: Burst): Promise<unknown> {
   const { site, bucket, doors } = burst;
   const puts = Array.from({ length: BATCH_ITEMS }, (_, index) => ({
-    key: `${bucket.name}:${LETTERS.register}${index}`,
+    key: `${bucket.name}:${LETTERS.register}${site.markOf(bucket)}${index}`,
     id: site.nextId(),
   }));
   // The door has one error for the whole pipeline, whose other commands may have succeeded.

@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
 import { errorOf } from "./doors.js";
-import { entriesOf } from "./entries.js";
+import { entriesOf, lifeOf } from "./entries.js";
+import { type Level, reachOf } from "./levels.js";
 import { type Effect, Model, NEVER, type Terms, WHOLE_BUCKET } from "./model.js";
 
 const HOUR_MS = 3_600_000;
@@ -67,10 +68,31 @@ test("a value has its own ttl, or one that its bucket had while it was written",
   assert.deepEqual(allowed(), [undefined]);
 });
 
-test("a write that may have been slow to arrive can move its expiry by that delay, and no further", async () => {
-  await acknowledge({ ...put(1, HOUR_MS), delayMs: 3000 });
-  const movedBy = (ms: number) => allows(1, timeMs + HOUR_MS + ms);
-  assert.deepEqual([movedBy(-2000), movedBy(0), movedBy(2500), movedBy(4000)], [false, true, true, false]);
+test("a set lives as long as its changes since its last delete say, and no longer", async () => {
+  const add = (element: string, ttlMs?: number) =>
+    acknowledge({ scope: `s0/${element}/`, value: 1, ...lifeOf("s0", ttlMs) });
+  const livesOf = (...value: string[]) =>
+    [1, 5, 30, NEVER].filter((hours) => {
+      const found = entriesOf([{ key: "s0", value, expiresAtMs: timeMs + hours * HOUR_MS }]);
+      return model.faultOf(found, { beganMs: now(), endedMs: now() }, "s0/") === undefined;
+    });
+  await add("a", 5 * HOUR_MS);
+  await add("b", HOUR_MS);
+  assert.deepEqual(livesOf("a", "b"), [5]);
+  await add("c");
+  assert.deepEqual(livesOf("a", "b", "c"), [5]);
+
+  await acknowledge({ scope: "s0/" });
+  await add("a", HOUR_MS);
+  assert.deepEqual(livesOf("a"), [1]);
+  model.beginTtl(30 * HOUR_MS)();
+  await add("b");
+  assert.deepEqual(livesOf("a", "b"), [30]);
+
+  model.beginTtl(NEVER)();
+  await acknowledge({ scope: "s0/" });
+  await add("a");
+  assert.ok(livesOf("a").includes(NEVER));
 });
 
 test("a backup has the writes before it, may have those beside it, and lacks later ones", async () => {
@@ -118,8 +140,46 @@ test("a session must meet its writes, and its reads if it remembers them", async
 
 test("a risk excuses only requests at ONE, and no write that begins after it", async () => {
   await acknowledge(put(1), ALL);
-  model.beginRisk()();
+  model.beginRisk("loss")();
   assert.deepEqual([allowed(ONE), allowed()], [[undefined, 1], [1]]);
   await acknowledge(put(2), ALL);
   assert.deepEqual(allowed(ONE), [2]);
+});
+
+const SPAN = { replicas: { eu: 3, us: 1 }, isAgreed: false };
+const at = (datacenter: string | undefined, level?: Level) => reachOf(level, SPAN, datacenter);
+
+test("a datacenter reads its own local writes, and those of another once it has seen them", async () => {
+  await acknowledge(put(1), at("us", "EACH_QUORUM"));
+  await acknowledge(put(2), at("eu"));
+  assert.deepEqual([allowed(at("eu")), allowed(at("us", "EACH_QUORUM"))], [[2], [2]]);
+  for (const terms of [at("us"), at(undefined), at("eu", "QUORUM")]) assert.deepEqual(allowed(terms), [1, 2]);
+  onRead(2, at("us"));
+  assert.deepEqual([allowed(at("us")), allowed(at(undefined))], [[2], [1, 2]]);
+});
+
+test("a session takes its local writes along to another datacenter", async () => {
+  const session = { id: 1, remember: "writes" } as const;
+  await acknowledge(put(1), { ...at("eu"), session });
+  assert.deepEqual(allowed({ ...at("us"), session }), [1]);
+});
+
+test("an agreed bucket is not served by one of its datacenters", async () => {
+  const agreedAt = (datacenter: string) => reachOf("LOCAL_QUORUM", { ...SPAN, isAgreed: true }, datacenter);
+  await acknowledge(put(1), agreedAt("eu"));
+  assert.deepEqual(allowed(agreedAt("us")), [1]);
+});
+
+test("a lost disk excuses only a datacenter with one replica, and a drop only the local requests beside it", async () => {
+  await acknowledge(put(1), at("eu", "EACH_QUORUM"));
+  model.beginRisk("drop")();
+  assert.deepEqual([allowed(at("eu")), allowed(at("us"))], [[1], [1]]);
+  model.beginRisk("loss")();
+  assert.deepEqual([allowed(at("eu")), allowed(at("us"))], [[1], [undefined, 1]]);
+
+  const end = model.beginRisk("drop");
+  await acknowledge(DROP, { isDrop: true });
+  assert.deepEqual([allowed(at("eu")), allowed()], [[undefined, 1], [undefined]]);
+  end();
+  assert.deepEqual(allowed(at("eu")), [undefined]);
 });

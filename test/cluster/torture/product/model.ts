@@ -6,14 +6,17 @@
  * clear of a row and the drop of the bucket are writes like any other, and generations need no rule of their own.
  *
  * - A request must *meet* an acknowledged write if their levels overlap, if its session has made or read that write, or
- *   if it asks a majority after a read at QUORUM has returned the write.
+ *   if a read has returned the write, and both are at majorities that overlap. So a local request need not meet the
+ *   local writes of another datacenter.
  * - A write replaces those that it must meet. A read cannot find what was replaced by a write that the read must meet.
- * - Across a *risk*, such as the loss of a disk, only majorities must meet each other.
+ * - Across a *risk*, such as the loss of a disk, a request that waits for a single replica promises nothing. Neither
+ *   does a local one during a drop, of which its datacenter may not have heard.
+ * - A counter, set or map expires no later than one of its changes since its last delete allows (docs/types.md).
  * - A refused write changes nothing.
  * - A write with an unknown outcome never ends, because it may arrive late.
  */
 import { MurmurError } from "../../../../src/client/client.js";
-import { OVERLAPS, type Strength } from "./levels.js";
+import { levelsOverlap, type Reach } from "./levels.js";
 
 export const NEVER = Number.POSITIVE_INFINITY;
 /** The scope of all slots. */
@@ -34,10 +37,8 @@ export interface Effect extends Pick<Entry, "isExtensible"> {
   readonly scope: string;
   /** A delete has none. */
   readonly value?: number;
-  /** Without one, the ttl of the bucket applies. `any` is for the parts of a key, which expire with the whole. */
+  /** Without one, the ttl of the bucket applies. `any` is for an expiry that the model does not know. */
   readonly ttlMs?: number | "any" | undefined;
-  /** How long the write may have taken to arrive, if that was before the period in which it is noted. */
-  readonly delayMs?: number;
 }
 
 export interface Period {
@@ -46,9 +47,7 @@ export interface Period {
 }
 
 /** What a request has asked for. */
-export interface Terms {
-  /** The default is QUORUM. */
-  readonly strength?: Strength;
+export interface Terms extends Reach {
   readonly session?: { readonly id: number; readonly remember: "all" | "writes" } | undefined;
   /** A drop replaces all earlier writes, and all later ones replace it, whatever their levels are. */
   readonly isDrop?: boolean;
@@ -58,8 +57,12 @@ type Request = Period & Terms;
 
 interface Write extends Effect, Period, Terms {
   isAcknowledged: boolean;
-  /** When a majority, and each session by its id, has first read the write. */
-  readAtMs?: Map<number | "majority", number>;
+  /** The first read of each kind that has returned the write. */
+  reads?: Map<string, Request>;
+}
+
+interface Risk extends Period {
+  readonly kind: "loss" | "drop";
 }
 
 const EMPTY: Write = { scope: WHOLE_BUCKET, beganMs: -NEVER, endedMs: -NEVER, isAcknowledged: true, isDrop: true };
@@ -74,7 +77,7 @@ export class Model {
   private readonly written = new Set<string>();
   /** The periods in which a node may have given each ttl to new values. They overlap while the ttl changes. */
   private readonly ttls: (Period & { readonly ttlMs: number })[] = [];
-  private readonly risks: Period[] = [];
+  private readonly risks: Risk[] = [];
 
   constructor(
     /** How far the nodes' clocks may be off. */
@@ -101,7 +104,7 @@ export class Model {
     const begun = { ...terms, beganMs: this.now(), endedMs: NEVER, isAcknowledged: false };
     const writes = effects.map((effect) => ({ ...effect, ...begun }));
     this.writes.push(...writes);
-    for (const { scope, value } of effects) if (value !== undefined) this.written.add(scope.split("/")[0] as string);
+    for (const { scope, value } of effects) if (value !== undefined) this.written.add(keyOf(scope));
     try {
       await send();
       for (const write of writes) Object.assign(write, { endedMs: this.now(), isAcknowledged: true });
@@ -114,20 +117,21 @@ export class Model {
 
   /** Notes the values that a read has returned, as far as each can only be from one write. */
   onRead(found: Entries, read: Request): void {
-    const readers: (number | "majority")[] = read.strength === "ONE" ? [] : ["majority"];
-    if (read.session?.remember === "all") readers.push(read.session.id);
+    const session = read.session?.remember === "all" ? read.session : undefined;
+    if ((read.strength === "ONE" && session === undefined) || this.isLocalDuringDrop(read)) return;
 
+    const kind = `${read.strength} ${read.local?.datacenter} ${session?.id}`;
     for (const [slot, { value }] of found) {
       const [write, ...others] = this.possibleIn(slot, read).filter((each) => each.value === value);
       if (write === undefined || others.length > 0 || write.endedMs >= read.beganMs) continue;
-      write.readAtMs ??= new Map();
-      for (const reader of readers) if (!write.readAtMs.has(reader)) write.readAtMs.set(reader, read.endedMs);
+      write.reads ??= new Map();
+      write.reads.getOrInsert(kind, { ...read, session });
     }
   }
 
   /** From now on a single replica may lose what it has, or serve a dropped bucket. Call the result when that is over. */
-  beginRisk(): () => void {
-    const risk = { beganMs: this.now(), endedMs: NEVER };
+  beginRisk(kind: Risk["kind"]): () => void {
+    const risk = { kind, beganMs: this.now(), endedMs: NEVER };
     this.risks.push(risk);
     return () => {
       risk.endedMs = this.now();
@@ -169,6 +173,12 @@ export class Model {
       const shown = possible.map((write) => this.show(write, read)).join("; ");
       return `${slot} has ${showEntry(entry, read.beganMs)}, but may only have: ${shown}`;
     }
+
+    const extensible = [...found].filter(([, { isExtensible }]) => isExtensible);
+    for (const [key, entry] of new Map(extensible.map(([slot, entry]) => [keyOf(slot), entry]))) {
+      if (entry.expiresAtMs === undefined || this.mayLiveUntil(key, entry.expiresAtMs, read)) continue;
+      return `${key} has ${showEntry(entry, read.beganMs)}, but no change has extended it so far`;
+    }
     return undefined;
   }
 
@@ -182,32 +192,80 @@ export class Model {
   private replaces(later: Write, write: Write): boolean {
     if (later.isDrop || write.isDrop) return write.endedMs < later.beganMs;
     // The level of a write says how many replicas store it. What it reads first may come from only a majority.
-    return this.mustMeet(later, write, later.strength === "ONE" ? "ONE" : "QUORUM");
+    return this.mustMeet(later.strength === "ALL" ? { ...later, strength: "EACH" } : later, write);
   }
 
-  private mustMeet(request: Request, write: Write, strength = request.strength ?? "QUORUM"): boolean {
-    if (write.endedMs >= request.beganMs) return false;
-    if (strength !== "ONE" && write.strength !== "ONE") return true;
-    if (this.risks.some((risk) => overlap(risk, { beganMs: write.beganMs, endedMs: request.endedMs }))) return false;
-    if (OVERLAPS[write.strength ?? "QUORUM"].includes(strength)) return true;
+  private mustMeet(request: Request, write: Write): boolean {
+    if (write.endedMs >= request.beganMs || this.isAtRisk(request, write)) return false;
+    if (levelsOverlap(request, write)) return true;
 
-    const hasRead = (reader: number | "majority") => (write.readAtMs?.get(reader) ?? NEVER) < request.beganMs;
-    const { session } = request;
-    if (session !== undefined && (session.id === write.session?.id || hasRead(session.id))) return true;
-    return strength !== "ONE" && hasRead("majority");
+    const isOwn = ({ session }: Terms) => session !== undefined && session.id === request.session?.id;
+    const isOnMajority = (read: Request) =>
+      read.strength !== "ONE" && request.strength !== "ONE" && levelsOverlap(read, request);
+    const isBinding = (read: Request) => read.endedMs < request.beganMs && (isOwn(read) || isOnMajority(read));
+    return isOwn(write) || (write.reads?.values().some(isBinding) ?? false);
+  }
+
+  private isAtRisk(request: Request, write: Write): boolean {
+    if (this.isLocalDuringDrop(request) || this.isLocalDuringDrop(write)) return true;
+    const both = { beganMs: write.beganMs, endedMs: request.endedMs };
+    const isWeak = request.strength === "ONE" || write.strength === "ONE";
+    const isAlone = isAtOneReplica(request) || isAtOneReplica(write);
+    return isAlone && this.risks.some((risk) => (isWeak || risk.kind === "loss") && overlap(risk, both));
+  }
+
+  private isLocalDuringDrop(request: Request): boolean {
+    return request.local !== undefined && this.risks.some((risk) => risk.kind === "drop" && overlap(risk, request));
   }
 
   private explains(write: Write, entry: Entry | undefined, read: Period): boolean {
     if (write.value === undefined || write.ttlMs === "any") return write.value === entry?.value;
     const now = this.now();
     return this.ttlsOf(write).some((ttlMs) => {
+      if (namesNoExpiry(write, ttlMs)) return write.value === entry?.value;
       const earliestMs = write.beganMs + ttlMs - this.slackMs;
-      const lateMs = write.isExtensible ? NEVER : Math.max(this.slackMs, write.delayMs ?? 0);
-      const latestMs = Math.min(write.endedMs, now) + ttlMs + lateMs;
+      // The end of a key that can be extended is left to `mayLiveUntil`.
+      const latestMs = write.isExtensible ? NEVER : this.latestExpiryOf(write, ttlMs);
       if (entry === undefined) return earliestMs <= now;
       const { value, expiresAtMs = latestMs } = entry;
       return value === write.value && read.beganMs <= latestMs && earliestMs <= expiresAtMs && expiresAtMs <= latestMs;
     });
+  }
+
+  /** Whether some change can have given a counter, set or map this expiry, or a later one. */
+  private mayLiveUntil(key: string, expiresAtMs: number, read: Request): boolean {
+    const scope = `${key}/`;
+    const begun = this.writes.filter((write) => write.beganMs <= read.endedMs);
+    const changes = begun.filter((write) => write.scope.startsWith(scope) && write.scope !== scope);
+    const deletes = begun.filter((write) => write.value === undefined && scope.startsWith(write.scope));
+
+    // A change beside a delete may carry the expiry on. A rewind is one call that deletes, and then changes.
+    const endsLife = (write: Write) => {
+      const isOfSameCall = (change: Write) => change.beganMs === write.beganMs;
+      const isOrdered = (change: Write) => this.replaces(write, change) || this.replaces(change, write);
+      // A delete of many keys lists them first, and so may leave an empty set with its expiry.
+      const findsKey = write.isDrop || write.scope === scope || changes.some(isOfSameCall);
+      return findsKey && this.mustMeet(read, write) && changes.every((each) => isOfSameCall(each) || isOrdered(each));
+    };
+    const end = deletes.findLast((write) => write.isAcknowledged && endsLife(write));
+
+    const removals = [...deletes, ...changes.filter(({ value }) => value === undefined)];
+    const isCreatedBefore = (change: Write) => (earlier: Write) =>
+      earlier.isAcknowledged &&
+      earlier.value !== undefined &&
+      this.replaces(change, earlier) &&
+      !removals.some((removal) => overlap(removal, { beganMs: earlier.beganMs, endedMs: change.endedMs }));
+    const allows = (change: Write, ttlMs: number) =>
+      namesNoExpiry(change, ttlMs)
+        ? !changes.some(isCreatedBefore(change))
+        : expiresAtMs <= this.latestExpiryOf(change, ttlMs);
+    return changes
+      .filter((change) => end === undefined || !this.replaces(end, change))
+      .some((change) => change.ttlMs === "any" || this.ttlsOf(change).some((ttlMs) => allows(change, ttlMs)));
+  }
+
+  private latestExpiryOf(write: Write, ttlMs: number): number {
+    return Math.min(write.endedMs, this.now()) + ttlMs + this.slackMs;
   }
 
   private ttlsOf(write: Write): number[] {
@@ -220,7 +278,8 @@ export class Model {
     const ttl = write.ttlMs === "any" ? "any" : [...new Set(this.ttlsOf(write))].join(" or ");
     const what =
       write.value === undefined ? `nothing, by a delete of "${write.scope}"` : `${write.value} with ttl ${ttl}`;
-    return `${what} (at ${write.strength ?? "QUORUM"} from ${time(write.beganMs)} to ${time(write.endedMs)})`;
+    const level = [write.strength ?? "EACH", ...(write.local?.datacenter ? [write.local.datacenter] : [])].join(" in ");
+    return `${what} (at ${level} from ${time(write.beganMs)} to ${time(write.endedMs)})`;
   }
 }
 
@@ -229,6 +288,19 @@ export function effectsOf(entries: Entries, atMs: number): Effect[] {
   return [...entries].map(([scope, { value, expiresAtMs, isExtensible = false }]) => {
     return { scope, value, isExtensible, ttlMs: expiresAtMs === undefined ? "any" : expiresAtMs - atMs };
   });
+}
+
+function keyOf(slot: string): string {
+  return slot.split("/", 1)[0] as string;
+}
+
+/** Such a change of a counter, set or map keeps the expiry of its key, and makes a new key permanent. */
+function namesNoExpiry(write: Write, ttlMs: number): boolean {
+  return write.isExtensible === true && write.ttlMs === undefined && ttlMs === NEVER;
+}
+
+function isAtOneReplica({ strength, local }: Reach): boolean {
+  return strength === "ONE" || local?.isAlone === true;
 }
 
 export function overlap(one: Period, other: Period): boolean {

@@ -65,7 +65,7 @@ export class Operator {
     const id = pick(this.nodeRandom, site.cluster.ids);
     const gate = await site.gateBefore(id, hold.point);
     this.say(`the order at ${id} is held before its ${hold.point}${hold.givesUp ? ", and given up" : ""}`);
-    const first = send(site.doors(`held operator at ${id}`, { url: gate.url }));
+    const first = send(site.doors(`held operator at ${id}`, id, { url: gate.url }));
     const isCaught = await Promise.race([gate.caught.then(() => true), first.then(no, no)]);
     if (!isCaught || !hold.givesUp) {
       if (isCaught) await sleep(between(this.nodeRandom, HELD_MS.least, HELD_MS.most));

@@ -42,7 +42,8 @@ export async function checkPast(operator: Operator): Promise<void> {
     const bucket = pick(random, [...site.buckets.values()]);
     if (await checkBank(operator, moment)) await judge(operator, bucket, moment, moment.models.get(bucket.name));
   }
-  const moment = await drawMoment(operator, past.moments.filter(isRestorable), "unused");
+  const placed = site.script.regions === undefined ? [] : [...site.buckets.keys()];
+  const moment = await drawMoment(operator, past.moments.filter(isRestorable), ["unused", ...placed]);
   if (moment === undefined) return site.tally.count("past: restores left out for a gap");
   operator.say(`the cluster goes back to ${moment.asOf}`);
   await restore(operator, moment);
@@ -65,14 +66,16 @@ async function checkPeriods(operator: Operator): Promise<void> {
   }
 }
 
-/** Draws a moment that the archive reaches for the bank, and for another bucket, which may have fewer replicas. */
+/** Draws a moment that the archive reaches for the bank, and for other buckets, which may have other replicas. */
 export async function drawMoment(
   operator: Operator,
   moments: readonly Moment[],
-  name = operator.bucket.name,
+  names: readonly string[] = [operator.bucket.name],
 ): Promise<Moment | undefined> {
   for (const moment of shuffled(operator.random, moments)) {
-    if ((await checkBank(operator, moment)) && (await exportAt(operator, name, moment))) return moment;
+    let isReached = await checkBank(operator, moment);
+    for (const name of names) isReached &&= (await exportAt(operator, name, moment)) !== undefined;
+    if (isReached) return moment;
   }
   return undefined;
 }

@@ -168,7 +168,7 @@ export class Past {
   cutAt(cutMs: number): Backup & { readonly asOf: string } {
     const asOf = new Date(cutMs).toISOString().replace(".000", "");
     const period = { beganMs: cutMs - this.slackMs, endedMs: cutMs + this.slackMs };
-    return { ...this.site.known(), folder: this.folder, asOf, period };
+    return { ...this.site.known(), folders: this.folder ? [this.folder] : [], asOf, period };
   }
 
   private get doors(): Doors {

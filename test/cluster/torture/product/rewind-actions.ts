@@ -6,7 +6,7 @@ import { MurmurError } from "../../../../src/client/client.js";
 import { happens, pick } from "../../../../src/util/seeded-random.js";
 import { backUp, exportOf, follow, wordsOf } from "./backup-actions.js";
 import { drop } from "./bucket-actions.js";
-import { type BucketKind, kindOf, type Settings, traitsOf } from "./buckets.js";
+import { type BucketKind, isAgreed, kindOf, type Settings, traitsOf } from "./buckets.js";
 import type { Doors } from "./doors.js";
 import { earlierSiblingsOf, entriesOf, type Item, itemsOfExport, LETTERS, letterOf, slotOf } from "./entries.js";
 import { BATCH_OF_WRITES } from "./gate.js";
@@ -16,7 +16,6 @@ import type { Operator } from "./operator.js";
 import { drawMoment, type Found, judge, judgeUndo } from "./past-checks.js";
 import { optionsOf } from "./requests.js";
 import { type Backup, Violation } from "./site.js";
-import { isAgreed } from "./workloads.js";
 
 /** What a rewind has said, in all its attempts. */
 interface Said {
@@ -58,7 +57,10 @@ export async function rewind(operator: Operator): Promise<void> {
   const words = [
     name,
     ...wordsOf(from),
-    ...optionsOf({ archive: from.folder ? undefined : past.archiveFolder, consistency: levelOf(operator, settings) }),
+    ...optionsOf({
+      archive: from.folders.length > 0 ? undefined : past.archiveFolder,
+      consistency: levelOf(operator, settings),
+    }),
     ...(moment ? [] : ["--no-undo"]),
   ];
   const isLimited = moment !== undefined && !isDropped && happens(random, SHARES.until);
@@ -175,7 +177,7 @@ async function withHeldCorrections<Result>(
 ): Promise<Result> {
   const id = pick(random, site.cluster.ids);
   const gate = await site.gateBefore(id, "body", BATCH_OF_WRITES);
-  const running = run(site.doors(`held rewind at ${id}`, { url: gate.url }));
+  const running = run(site.doors(`held rewind at ${id}`, id, { url: gate.url }));
   const isCaught = await Promise.race([gate.caught.then(() => true), running.then(() => false)]);
   const writing = isCaught ? meanwhile() : undefined;
   await Promise.race([writing, sleep(HELD_MS_MAX)]);
@@ -186,13 +188,9 @@ async function withHeldCorrections<Result>(
 /** Notes that `send` deletes these scopes, and writes these items. */
 async function replace(model: Model, deletes: Effect[], items: Item[], send: () => Promise<void>): Promise<void> {
   const entries = entriesOf(items);
-  const beganMs = nowMs();
-  await model.write([...deletes, ...earlierSiblingsOf(items), ...effectsOf(entries, beganMs)], send);
-  // From here on, the past values must have replaced the deletes too. During an upgrade, their expiry shifts by the
-  // delay of the correction (docs/reference/files.md#expiry).
-  const delayMs = nowMs() - beganMs;
-  const corrections = effectsOf(entries, nowMs()).map((effect) => ({ ...effect, delayMs }));
-  await model.write(corrections, async () => {});
+  await model.write([...deletes, ...earlierSiblingsOf(items), ...effectsOf(entries, nowMs())], send);
+  // From here on, the past values must have replaced the deletes too.
+  await model.write(effectsOf(entries, nowMs()), async () => {});
 }
 
 /** After a failure it goes on with the command that the rewind has printed for that. */

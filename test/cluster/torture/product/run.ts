@@ -28,6 +28,7 @@ const OPTIONS = {
   replay: { type: "string" },
   shrink: { type: "string" },
   mutant: { type: "string" },
+  regions: { type: "boolean" },
 } as const;
 
 const print = (text: string) => process.stdout.write(`${text}\n`);
@@ -55,7 +56,8 @@ export async function runProduct(args: string[]): Promise<number> {
   let failures = 0;
   const runInTurn = async () => {
     while (begun < episodes && failures === 0 && !isOver()) {
-      const script = replay === undefined ? drawScript(seed + begun) : readScript(replay);
+      const script =
+        replay === undefined ? drawScript(seed + begun, { hasRegions: values.regions }) : readScript(replay);
       begun++;
       const outcome = await runAndShow(script);
       if (outcome.failure !== undefined) failures++;
@@ -99,7 +101,7 @@ async function huntMutant(name: string, seed: number): Promise<number> {
   await useBundles(new Map([...changedFiles(mutant)].map(([file, text]) => [join(SOUND_BUILD, "src", file), text])));
 
   for (let episode = 0; episode < MUTANT_EPISODES_MAX; episode++) {
-    const { failure } = await runAndShow(drawScript(seed + episode));
+    const { failure } = await runAndShow(drawScript(seed + episode, { hasRegions: mutant.needsRegions === true }));
     if (failure === undefined || !mutant.checks.test(failure.check)) continue;
     print(`${name}: killed in episode ${episode + 1}`);
     return 0;

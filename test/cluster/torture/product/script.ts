@@ -7,14 +7,15 @@
 import type { Limits } from "../../../../src/core/config/limits.js";
 import { between, happens, pick, type Random, SeededRandom, shuffled } from "../../../../src/util/seeded-random.js";
 import { type Kind as Fault, OTHER_FAULTS, SYNC_FAULTS } from "../schedule.js";
-import { type Declaration, drawDeclaration } from "./buckets.js";
+import { type BucketKind, type Declaration, drawDeclaration, TABLE } from "./buckets.js";
 import { POINTS, type Point } from "./gate.js";
+import { drawRegions, type Regions } from "./regions.js";
 
 const USUAL_WORKLOADS = ["client", "session", "http", "redis", "dynamodb", "command", "feed", "index"] as const;
 export const WORKLOADS = [...USUAL_WORKLOADS, "heavy"] as const;
 export type Workload = (typeof WORKLOADS)[number];
 
-/** The actions of an operator, each with the number of its cards. Upgrades, rewinds and conversions are put in afterwards. */
+/** The actions of an operator, each with the number of its cards. Those without cards are put in afterwards. */
 export const ACTIONS = {
   create: 1,
   drop: 3,
@@ -36,6 +37,9 @@ export const ACTIONS = {
   upgrade: 0,
   rewind: 0,
   convert: 0,
+  "cut region": 0,
+  "work in a cut": 0,
+  outage: 0,
 } as const;
 export type Action = keyof typeof ACTIONS;
 
@@ -66,6 +70,8 @@ export interface Script {
   readonly seed: number;
   /** Whether one node begins with the last release. */
   readonly isMixed: boolean;
+  /** Set if the nodes are in several datacenters. */
+  readonly regions?: Regions | undefined;
   /** Whether the nodes write an archive, from the start or from the upgrade on. */
   readonly hasArchive?: boolean;
   readonly backedUpBy: (typeof BACKERS)[number];
@@ -84,13 +90,13 @@ export interface Script {
   readonly failedCheck?: string;
 }
 
-/** The table of DynamoDB's API. Steps name it as they name a bucket. */
-export const TABLE = "Orders";
 export const FOCUS_SHARE = 0.6;
+const BUCKETS = ["notes", "ledger", "items", "extra"];
 const STEPS = 14;
 const HOLD_CARDS = 2;
 const FAULT_CARDS = 5;
 const MIXED_SHARE = 0.2;
+const REGIONS_SHARE = 0.35;
 const ARCHIVE_SHARE = 0.6;
 const LAGGING_SHARE = 0.85;
 const SHORT_LISTS_SHARE = 0.5;
@@ -100,19 +106,25 @@ const HELD_STEPS_MAX = 3;
 /** An action that waits for the end of a fault meets none, so faults overlap more often. */
 const OVERLAP_SHARE = { action: 1 / 3, fault: 0.7 };
 
-export function drawScript(seed: number, length = STEPS): Script {
+/** `hasRegions` overrides that draw. */
+export function drawScript(seed: number, { hasRegions }: { readonly hasRegions?: boolean | undefined } = {}): Script {
+  const geography = new SeededRandom(`${seed}/regions`);
+  const isDrawn = happens(geography, REGIONS_SHARE);
+  const regions = (hasRegions ?? isDrawn) ? drawRegions(geography, BUCKETS) : undefined;
+
   const random = new SeededRandom(seed);
-  const declared = { notes: drawDeclaration(random, "register"), ledger: drawDeclaration(random, "agreed") };
-  const created = { items: drawDeclaration(random), extra: drawDeclaration(random) };
-  const names = [...Object.keys(declared), ...Object.keys(created), TABLE];
+  const declare = (name: string, kind?: BucketKind) => drawDeclaration(random, { name, regions }, kind);
+  const declared = { notes: declare("notes", "register"), ledger: declare("ledger", "agreed") };
+  const created = { items: declare("items"), extra: declare("extra") };
+  const names = [...BUCKETS, TABLE];
   const focus = pick(random, names);
   const isMixed = happens(random, MIXED_SHARE);
   const kinds = shuffled<Step["kind"]>(random, [
     ...Object.entries(ACTIONS).flatMap(([action, cards]) => Array<Action>(cards).fill(action as Action)),
     ...Array<"hold">(HOLD_CARDS).fill("hold"),
     ...shuffled(random, OTHER_FAULTS).slice(0, FAULT_CARDS),
-  ]).slice(0, length);
-  if (isMixed) kinds.splice(between(random, 1, length >> 1), 0, "upgrade");
+  ]).slice(0, STEPS);
+  if (isMixed) kinds.splice(between(random, 1, STEPS >> 1), 0, "upgrade");
   const steps = kinds.map((kind, index) => ({
     kind,
     bucket: happens(random, FOCUS_SHARE) ? focus : pick(random, names),
@@ -137,15 +149,19 @@ export function drawScript(seed: number, length = STEPS): Script {
     overlaps: happens(random, 0.5),
     heldSteps: 0,
   } as const;
-  steps.splice(between(random, 1 + (length >> 1), length), 0, rewind);
+  steps.splice(between(random, 1 + (STEPS >> 1), STEPS), 0, rewind);
   // A limping disk stops no node, so each episode can afford one, beside the step that follows it.
   const disks = new SeededRandom(`${seed}/sync faults`);
   const limping = { kind: pick(disks, SYNC_FAULTS), bucket, seed: `${seed}/syncs`, overlaps: true, heldSteps: 0 };
-  steps.splice(between(disks, 0, length), 0, limping);
+  steps.splice(between(disks, 0, STEPS), 0, limping);
   const conversions = new SeededRandom(`${seed}/conversion`);
   const convert = { kind: "convert", bucket: pick(conversions, names), seed: `${seed}/conversion` } as const;
-  steps.splice(between(conversions, 0, length), 0, { ...convert, overlaps: true, heldSteps: 0 });
-  const setup = { isMixed, hasArchive, backedUpBy: pick(random, BACKERS), laggard, listBounds };
+  steps.splice(between(conversions, 0, STEPS), 0, { ...convert, overlaps: true, heldSteps: 0 });
+  for (const kind of regions === undefined ? [] : (["cut region", "work in a cut", "outage"] as const)) {
+    const step = { kind, bucket: focus, seed: `${seed}/${kind}`, overlaps: true, heldSteps: 0 };
+    steps.splice(between(geography, 0, STEPS), 0, step);
+  }
+  const setup = { isMixed, regions, hasArchive, backedUpBy: pick(random, BACKERS), laggard, listBounds };
   const workloads = happens(new SeededRandom(`${seed}/heavy caller`), HEAVY_SHARE) ? WORKLOADS : USUAL_WORKLOADS;
   return { seed, ...setup, declared, created, focus, workloads, steps };
 }

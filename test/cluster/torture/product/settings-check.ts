@@ -9,11 +9,12 @@ import {
   REPLICAS,
   replicationOf,
   type Settings,
+  TABLE,
   traitsOf,
   ttlOf,
 } from "./buckets.js";
 import type { Doors } from "./doors.js";
-import { TABLE } from "./script.js";
+import { type Regions, textOf } from "./regions.js";
 import type { Site } from "./site.js";
 
 export const TABLE_ARN = `arn:aws:dynamodb:local:123456789012:table/${TABLE}`;
@@ -21,8 +22,12 @@ export const TABLE_ARN = `arn:aws:dynamodb:local:123456789012:table/${TABLE}`;
 type Listed = { bucket: string; settings: Record<string, { value: string; origin: string } | undefined> };
 type Table = { TableStatus: string; GlobalSecondaryIndexes?: { IndexStatus: string }[] };
 
-export async function expectSettings(site: Site, { name, settings }: Bucket): Promise<void> {
-  const expected = settings.isDropped ? undefined : name === TABLE ? expectedOfTable(settings) : expectedOf(settings);
+export async function expectSettings(site: Site, { name, regions, settings }: Bucket): Promise<void> {
+  const expected = settings.isDropped
+    ? undefined
+    : name === TABLE
+      ? expectedOfTable(settings)
+      : expectedOf(settings, regions);
   // A bucket that only writes have made is known from the nodes' lists of stored buckets, unless those are too long.
   const mayBeUnlisted =
     site.script.listBounds !== undefined && name !== TABLE && !settings.declared && !settings.created;
@@ -48,7 +53,7 @@ export function expectSameStep(site: Site): Promise<void> {
 export async function expectTokens(site: Site): Promise<void> {
   for (const [name, { secret, isRevoked }] of site.tokens) {
     for (const id of site.cluster.ids) {
-      const doors = site.doors(`token ${name} at ${id}`, { url: site.cluster.member(id).url, token: secret });
+      const doors = site.doors(`token ${name} at ${id}`, id, { token: secret });
       await site.until("tokens", async () => {
         const answer = await unless("unauthorized", doors.http("GET /v1/buckets"));
         return (answer === undefined) === isRevoked ? undefined : `${id} ${isRevoked ? "takes" : "refuses"} ${name}`;
@@ -57,10 +62,10 @@ export async function expectTokens(site: Site): Promise<void> {
   }
 }
 
-function expectedOf(settings: Settings) {
+function expectedOf(settings: Settings, regions: Regions | undefined) {
   const { type, writes } = traitsOf(kindOf(settings)).settings;
   const { hasFeed = false, hasIndex = false, overrides } = settings;
-  const replication = replicationOf(settings) ?? REPLICAS;
+  const replication = String(replicationOf(settings) ?? (regions ? textOf(regions.nodes) : REPLICAS));
   return { type, writes, replication, ttlMs: msOf(ttlOf(settings)), hedge: overrides?.hedge, hasFeed, hasIndex };
 }
 
@@ -71,7 +76,7 @@ async function shownOf(doors: Doors, name: string): Promise<ReturnType<typeof ex
   return {
     type: settings.type?.value as string,
     writes: settings.writes?.value as "agreed" | undefined,
-    replication: Number(settings.replication?.value),
+    replication: settings.replication?.value as string,
     ttlMs: msOf(settings.ttl?.value ?? "none"),
     hedge: settings.hedge?.origin === "set" ? settings.hedge.value : undefined,
     hasFeed: settings.feed?.value === "on",

@@ -9,14 +9,15 @@ import { MurmurError } from "../../../../src/client/client.js";
 import { pick, type Random } from "../../../../src/util/seeded-random.js";
 import { CLOCK_SKEW_MS_MAX, type TorturedCluster } from "../cluster.js";
 import { CLOCK_OFFSET_MS_MAX } from "../schedule.js";
-import { type Bucket, fileSettingsOf, newSettings, type Settings } from "./buckets.js";
+import { type Bucket, fileSettingsOf, isRegional, newSettings, type Settings, TABLE } from "./buckets.js";
 import { type DoorOptions, Doors } from "./doors.js";
 import type { KnownFault } from "./earlier-release.js";
 import { entriesOf, type Item } from "./entries.js";
 import { Gate, type Point } from "./gate.js";
 import { type Entries, Model, nowMs, type Period, type Terms } from "./model.js";
 import { Past } from "./past.js";
-import { type Script, TABLE } from "./script.js";
+import { MARK, Residency } from "./residency.js";
+import type { Script } from "./script.js";
 import type { Tally } from "./tally.js";
 
 /** Ends the step that has met a violation. Its message begins with the name of the check and a colon. */
@@ -24,8 +25,8 @@ export class Violation extends Error {}
 
 /** A backup or a cut of the archive, with what the operator knew at its time. */
 export interface Backup {
-  /** Undefined for a cut that builds on the backups of the nodes alone. */
-  readonly folder: string | undefined;
+  /** Empty for a cut that builds on the backups of the nodes alone. */
+  readonly folders: readonly string[];
   readonly asOf?: string;
   readonly period: Period;
   readonly settings: ReadonlyMap<string, Settings>;
@@ -46,6 +47,7 @@ export class Site {
   /** Whether the cluster file has the archive. Beside the last release, only a timer can back it up. */
   isArchiving: boolean;
   readonly past: Past;
+  readonly residency: Residency;
   private readonly gates: Gate[] = [];
   private readonly allDoors: Doors[] = [];
   private readonly operatorDoors = new Map<string, Doors>();
@@ -59,13 +61,14 @@ export class Site {
   ) {
     this.isArchiving = script.hasArchive === true && (!script.isMixed || script.backedUpBy === "both");
     this.past = new Past(this);
+    this.residency = new Residency(cluster);
     if (script.hasArchive) createRoot(this.past.archiveFolder);
     const hasWrongClock = script.steps.some(({ kind }) => kind === "clock");
     const slackMs = CLOCK_SKEW_MS_MAX + (hasWrongClock ? CLOCK_OFFSET_MS_MAX : 0);
     for (const name of [...Object.keys(script.declared), ...Object.keys(script.created), TABLE]) {
       const declared = script.declared[name];
       const settings = declared === undefined ? { isDropped: true } : newSettings("declared", declared);
-      this.buckets.set(name, { name, model: new Model(slackMs), settings });
+      this.buckets.set(name, { name, regions: script.regions, model: new Model(slackMs), settings });
     }
   }
 
@@ -86,8 +89,23 @@ export class Site {
     return this.script.laggard === undefined ? undefined : ids[this.script.laggard];
   }
 
+  /** Empty in an episode that has only one. */
+  get datacenters(): string[] {
+    return Object.keys(this.script.regions?.nodes ?? {});
+  }
+
   bucket(name: string): Bucket {
     return this.buckets.get(name) as Bucket;
+  }
+
+  /** What follows the letter of a key, so that it is recognized on a disk. Only a regional bucket has such a mark. */
+  markOf(bucket: Bucket): string {
+    return isRegional(bucket) && !this.excuses("residency") ? MARK : "";
+  }
+
+  checkResidency(): void {
+    const leak = this.script.regions && this.residency.leak();
+    if (leak !== undefined) throw new Violation(`residency: ${leak}`);
   }
 
   /** What a restore to the present time must bring back, besides the values. */
@@ -109,30 +127,32 @@ export class Site {
   /** Writes the cluster file with the settings of the buckets, or for some of them with these. */
   writeFile(edited: readonly Bucket[] = [], file?: string): void {
     const buckets = [...this.buckets.values()].filter(({ name }) => name !== TABLE);
-    const settings = fileSettingsOf(buckets.map((bucket) => edited.find(({ name }) => name === bucket.name) ?? bucket));
+    const lines = buckets.map((bucket) => edited.find(({ name }) => name === bucket.name) ?? bucket);
+    const settings = fileSettingsOf(lines, this.script.regions, this.script.isMixed);
     const backups = this.script.backedUpBy === "timer" ? false : undefined;
     const archive = this.isArchiving ? { folder: this.past.archiveFolder, keep: "1d", backups } : undefined;
     this.cluster.writeFile({ ...settings, archive }, file);
   }
 
-  doors(who: string, options: Pick<DoorOptions, "url"> & Partial<DoorOptions>): Doors {
+  /** New doors at a node. */
+  doors(who: string, id: string, options: Partial<DoorOptions> = {}): Doors {
     const { cluster } = this;
+    const { url, datacenter } = cluster.member(id);
+    const place = { url, datacenter: this.script.regions && datacenter };
     const onOutcome = (name: string, error: MurmurError | undefined) => {
       if (error === undefined) return this.tally.succeeded(name);
       this.note(`${who}: ${name} failed${error.mayHaveApplied ? ", perhaps applied" : ""}: ${error.message}`);
       if (error.status === 500) cluster.violations.push(`status 500: ${name} at ${who}: ${error.message}`);
     };
     const defaults = { token: cluster.token as string, timeoutMs: OPERATOR_TIMEOUT_MS, onlyGivenNodes: true };
-    const doors = new Doors(who, { ...defaults, file: cluster.file, onOutcome, ...options });
+    const doors = new Doors(who, { ...defaults, ...place, file: cluster.file, onOutcome, ...options });
     this.allDoors.push(doors);
     return doors;
   }
 
   /** The doors of a node for the operator. */
   doorsOf(id: string): Doors {
-    return this.operatorDoors.getOrInsertComputed(id, () =>
-      this.doors(`operator at ${id}`, { url: this.cluster.member(id).url }),
-    );
+    return this.operatorDoors.getOrInsertComputed(id, () => this.doors(`operator at ${id}`, id));
   }
 
   anyDoors(random: Random): Doors {

@@ -3,13 +3,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { between, happens, pick, type Random } from "../../../../src/util/seeded-random.js";
 import { afterDrop, drop, orderDrop } from "./bucket-actions.js";
 import {
+  type Bucket,
   type Declaration,
   drawKind,
-  FEWER_REPLICAS,
+  fewerReplicasIn,
   kindOf,
   msOf,
   replicationOf,
-  type Settings,
   traitsOf,
   ttlOf,
 } from "./buckets.js";
@@ -30,7 +30,7 @@ export async function strayFile(operator: Operator): Promise<void> {
   await operator.workloads.keepKeyIn(bucket, random);
 
   const member = cluster.member(pick(random, cluster.ids));
-  const stray = { ...bucket.settings, declared: drawStrayLine(random, bucket.settings) };
+  const stray = { ...bucket.settings, declared: drawStrayLine(random, bucket) };
   const dropsMeanwhile = isDeclared && happens(random, SHARES.dropMeanwhile);
   operator.say(`${member.id} gets a file in which ${bucket.name} has the line ${JSON.stringify(stray.declared)}`);
   for (const settings of [stray, ...(dropsMeanwhile ? [afterDrop(stray)] : [])])
@@ -52,11 +52,11 @@ export async function strayFile(operator: Operator): Promise<void> {
   });
 }
 
-function drawStrayLine(random: Random, settings: Settings): Declaration | undefined {
+function drawStrayLine(random: Random, { settings, regions }: Bucket): Declaration | undefined {
   if (settings.declared !== undefined && happens(random, SHARES.missingLine)) return undefined;
   const line = { kind: kindOf(settings), replication: replicationOf(settings), hasFeed: false, hasIndex: false };
   if (happens(random, SHARES.otherReplication)) {
-    return { ...line, replication: line.replication === undefined ? FEWER_REPLICAS : undefined };
+    return { ...line, replication: line.replication === undefined ? fewerReplicasIn(regions) : undefined };
   }
 
   // The file must keep the bucket's rule for Redis' clients, whose keys would otherwise go to another bucket.

@@ -1,9 +1,8 @@
 /** What an operator does to the table of DynamoDB's API. */
 import { happens } from "../../../../src/util/seeded-random.js";
-import { INDEX, type Settings } from "./buckets.js";
+import { INDEX, type Settings, TABLE } from "./buckets.js";
 import { WHOLE_BUCKET } from "./model.js";
 import type { Operator, Order } from "./operator.js";
-import { TABLE } from "./script.js";
 import { TABLE_ARN } from "./settings-check.js";
 
 const TableName = TABLE;

@@ -1,7 +1,7 @@
 /** What episodes have really done: which names of coverage.ts have succeeded, and which actions have met which workloads. */
 import { drawnNames, EXCUSED_PAIRS } from "./coverage.js";
 import { KNOWN_FAULTS, type KnownFault } from "./earlier-release.js";
-import { OVERLAPS } from "./levels.js";
+import { STRENGTHS } from "./levels.js";
 import { overlap, type Period } from "./model.js";
 import { ACTIONS, type Action, WORKLOADS, type Workload } from "./script.js";
 
@@ -91,7 +91,7 @@ export class Tally {
     const cellsOf = (action: Action) => WORKLOADS.map((workload) => this.meetingsOf(action, workload).join("/"));
     const excused = Object.entries(KNOWN_FAULTS).filter(([fault]) => this.countOf(`excused ${fault}`) > 0);
     const levelRows = ["reads", "writes"].flatMap((use) =>
-      Object.keys(OVERLAPS).map((strength) =>
+      STRENGTHS.map((strength) =>
         row([
           `${use} ${strength}`,
           ...WORKLOADS.map((workload) => `${this.countOf(`${workload} ${use} at ${strength}`)}`),
@@ -105,7 +105,7 @@ export class Tally {
       "requests for keys that succeeded, by their level",
       ...levelRows,
       ...Object.keys(this.counts)
-        .filter((name) => name.startsWith("past: "))
+        .filter((name) => /^(past|regions): /.test(name))
         .sort()
         .map((name) => `${name}: ${this.countOf(name)}`),
       ...Object.entries(EXCUSED_PAIRS).map(([action, reason]) => `${action} need meet nothing: ${reason}`),

@@ -11,7 +11,20 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { MurmurError } from "../../../../src/client/client.js";
 import { below, happens, pick, type Random, SeededRandom } from "../../../../src/util/seeded-random.js";
-import { type Bucket, type BucketKind, hasValues, kindOf, msOf, TTLS, traitsOf } from "./buckets.js";
+import {
+  type Bucket,
+  type BucketKind,
+  hasValues,
+  isAgreed,
+  isRegional,
+  kindOf,
+  msOf,
+  spanOf,
+  TABLE,
+  TTLS,
+  traitsOf,
+  writesLocally,
+} from "./buckets.js";
 import type { Doors } from "./doors.js";
 import {
   BRIEF,
@@ -19,6 +32,7 @@ import {
   documentOf,
   type Item,
   LETTERS,
+  lifeOf,
   PRESENT,
   type Shape,
   slotOf,
@@ -26,7 +40,7 @@ import {
 } from "./entries.js";
 import type { Gate } from "./gate.js";
 import { bearsHeavyCaller, sendHeavyBurst } from "./heavy.js";
-import { drawLevel, type Level, type Strength, strengthOf } from "./levels.js";
+import { drawLevel, type Level, reachOf, type Strength } from "./levels.js";
 import { Mirror } from "./mirror.js";
 import { type Effect, nowMs, type Terms, WHOLE_BUCKET } from "./model.js";
 import {
@@ -41,7 +55,8 @@ import {
   type Ways,
   walk,
 } from "./requests.js";
-import { drawHold, FOCUS_SHARE, TABLE, type Workload } from "./script.js";
+import { MARK } from "./residency.js";
+import { drawHold, FOCUS_SHARE, type Workload } from "./script.js";
 import type { Site } from "./site.js";
 import { StampCheck } from "./written.js";
 
@@ -64,8 +79,8 @@ const KEYS = 8;
 /** Only the first keys are written at ONE. Little is promised after such a write, which would blunt the other checks. */
 const WEAK_KEYS = 3;
 /**
- * In the other kinds, "a removal that has missed a write can uncover an earlier value" (docs/types.md), as one at ONE may.
- * The model has one value for each slot, and cannot express that.
+ * In the other kinds, "a removal that has missed a write can uncover an earlier value" (docs/types.md), as one at ONE or in
+ * another datacenter may. The model has one value for each slot, and cannot express that.
  */
 const WEAKLY_REMOVED: readonly BucketKind[] = ["register", "row", "set"];
 /** The kinds whose puts and deletes the client repeats without an idempotency key. */
@@ -80,7 +95,9 @@ const WRITTEN_SHARE = 0.2;
 /** This share of the client's turns lists a whole bucket with its values, in pages of one of these sizes. */
 const WALK_SHARE = 0.05;
 const WALK_LIMITS = [13, 1000];
-const CALLER_SHARES = { atLaggard: 0.25, pinned: 0.7, newVisitor: 0.03, levelInSession: 0.2 };
+const CALLER_SHARES = { atLaggard: 0.25, pinned: 0.7, fallingBack: 0.3, newVisitor: 0.03, levelInSession: 0.2 };
+/** These use only the client, which can fall back to another datacenter. */
+const FALLING_BACK: readonly string[] = ["client", "session", "feed", "index"];
 const BURST_CALLERS: Readonly<Partial<Record<Workload, number>>> = {
   client: 32,
   session: 8,
@@ -189,7 +206,7 @@ export class Workloads {
       const { point, givesUp } = drawHold(random);
       const id = pick(random, site.cluster.ids);
       const gate = await site.gateBefore(id, point);
-      const doors = site.doors(`held ${workload} at ${id}`, { url: gate.url });
+      const doors = site.doors(`held ${workload} at ${id}`, id, { url: gate.url });
       site.note(`a write of ${workload} at ${id} is held before its ${point}${givesUp ? ", and given up" : ""}`);
       const visitor = this.newVisitor(workload, random);
       await Promise.race([gate.caught, this.take({ workload, bucket, doors, random, visitor, isHeld: true })]);
@@ -209,7 +226,7 @@ export class Workloads {
 
     const id = pick(random, site.cluster.ids);
     const breakingGate = await site.gateBefore(id, pick(random, ["head", "answer"] as const));
-    const doors = site.doors(`cut client at ${id}`, { url: breakingGate.url, timeoutMs: TIMEOUT_MS });
+    const doors = site.doors(`cut client at ${id}`, id, { url: breakingGate.url, timeoutMs: TIMEOUT_MS });
     await this.take({ workload: "client", bucket, doors, random, breakingGate });
   }
 
@@ -228,9 +245,9 @@ export class Workloads {
     } finally {
       await gate.release();
     }
-    await this.site.read("read after a broken connection", bucket, slotOf(place.key, place.sort), () =>
-      pick(random, waysOf("client").read)(doors, place),
-    );
+    const fetch = () => pick(random, waysOf("client").read)(doors, place);
+    const terms = termsOf(turn, place.consistency, "read");
+    await this.site.read("read after a broken connection", bucket, slotOf(place.key, place.sort), fetch, terms);
     this.site.tally.count("client writes across a broken connection");
   }
 
@@ -241,13 +258,16 @@ export class Workloads {
     await this.site.insist("write", () => {
       const turn = { workload, bucket, doors: this.site.anyDoors(random), random } as const;
       const used = shape ?? (redisShapes?.[0] as Shape);
-      return this.write(turn, used, this.placeOf(turn, used, name), false);
+      // Every datacenter must know that the bucket is not empty.
+      const consistency = writesLocally(bucket) ? "EACH_QUORUM" : undefined;
+      return this.write(turn, used, { ...this.placeOf(turn, used, name), consistency }, false);
     });
   }
 
   /** Gives this register or cell a new value, which it returns. */
   async overwrite(bucket: Bucket, { key, sort }: Item, random: Random): Promise<Item> {
-    const put: Put = { bucket: bucket.name, key, sort, id: this.site.nextId(), consistency: "QUORUM" };
+    const consistency = writesLocally(bucket) ? "EACH_QUORUM" : "QUORUM";
+    const put: Put = { bucket: bucket.name, key, sort, id: this.site.nextId(), consistency };
     await this.site.insist("write", () => {
       const turn = { workload: "http", bucket, doors: this.site.anyDoors(random), random } as const;
       return this.apply(turn, waysOf("http").put, put, [[bucket, effectOf(put)]]);
@@ -286,10 +306,13 @@ export class Workloads {
     const { site, opened } = this;
     const { laggard, cluster } = site;
     const doorsAt = (id: string, isPinned: boolean) => {
-      const who = `${caller} ${isPinned ? "at" : "from"} ${id}`;
-      const options = { url: cluster.member(id).url, timeoutMs, onlyGivenNodes: isPinned };
+      const mayFallBack = !isPinned && FALLING_BACK.includes(caller) && happens(random, CALLER_SHARES.fallingBack);
+      const far = site.datacenters.filter((each) => each !== cluster.member(id).datacenter);
+      const fallbacks = mayFallBack && far.length > 0 ? far : undefined;
+      const who = `${caller} ${isPinned ? "at" : "from"} ${id}${fallbacks ? ` or ${fallbacks}` : ""}`;
+      const options = { timeoutMs, onlyGivenNodes: isPinned, fallbacks };
       const priority = opened.size % 3 === 2 ? "background" : "normal";
-      if (!opened.has(who)) opened.set(who, site.doors(`${who}, ${priority}`, { ...options, priority }));
+      if (!opened.has(who)) opened.set(who, site.doors(`${who}, ${priority}`, id, { ...options, priority }));
       return opened.get(who) as Doors;
     };
 
@@ -330,7 +353,7 @@ export class Workloads {
       const { tag } = documentOf(below(random, 2));
       // Without a majority, one replica answers a query of a table, and may show old items.
       if (bucket.name === TABLE) return void (await scanOrQuery(doors, TABLE, tag));
-      const level = readLevelOf(turn);
+      const level = this.readLevelOf(turn);
       const fetch = () => find(doors, bucket.name, tag, level);
       return void (await this.site.read("query", bucket, undefined, fetch, termsOf(turn, level, "read")));
     }
@@ -343,17 +366,22 @@ export class Workloads {
     const place = this.placeOf(turn, shape, turn.ownKey ?? `${number}`);
     if (mayRead && happens(random, SHARES.read)) return this.read(turn, shape, place);
 
-    const kind = kindOf(bucket.settings);
     if (turn.ownKey === undefined && hasTouch(turn)) {
       if (happens(random, LIFE_SHARES.ownKey)) return this.writeAndExtend(turn, shape, place);
-      if (!isAgreed(bucket) && happens(random, LIFE_SHARES.touch))
-        return this.apply(turn, waysOf(workload).touch ?? [], { ...place, ttl: pick(random, TTLS) }, []);
+      if (!isAgreed(bucket) && happens(random, LIFE_SHARES.touch)) return this.touch(turn, place);
     }
 
     const isRemoval = happens(random, SHARES.remove);
-    const mayBeWeak = number < WEAK_KEYS && (!isRemoval || WEAKLY_REMOVED.includes(kind));
-    await this.write(turn, shape, { ...place, consistency: writeLevelOf(turn, mayBeWeak) }, isRemoval);
+    const consistency = writeLevelOf(turn, number, isRemoval);
+    await this.write(turn, shape, { ...place, consistency }, isRemoval);
     if (farDoors !== undefined) await this.read({ ...turn, doors: farDoors }, shape, place);
+  }
+
+  /** To the model, a touch is a change that removes a part which no key has. */
+  private touch(turn: Turn, place: Place): Promise<void> {
+    const ttl = pick(turn.random, TTLS);
+    const effect = { scope: slotOf(place.key, "touch"), ...lifeOf(place.key, msOf(ttl)) };
+    return this.apply(turn, waysOf(turn.workload).touch ?? [], { ...place, ttl }, [[turn.bucket, effect]]);
   }
 
   /** Writes a new key that expires, and may touch it. Nobody else extends it, so the model knows its exact expiry. */
@@ -361,7 +389,7 @@ export class Workloads {
     const { workload, bucket, random } = turn;
     const { put, change = [], touch = [] } = waysOf(workload);
     const id = this.site.nextId();
-    const place = { ...drawn, key: BRIEF + id, consistency: "QUORUM" } as const;
+    const place = { ...drawn, key: BRIEF + this.site.markOf(bucket) + id, consistency: "QUORUM" } as const;
     const effectsFor = (ttl: string) => [[bucket, effectOf({ ...place, id, ttlMs: msOf(ttl) })] as const];
     const brief = { ...place, ttl: BRIEF_TTL };
     const part = shape === "map" ? "id" : `${id}`;
@@ -376,7 +404,7 @@ export class Workloads {
 
   private async walk(turn: Turn): Promise<void> {
     const { bucket, doors, random } = turn;
-    const level = readLevelOf(turn);
+    const level = this.readLevelOf(turn);
     const terms = termsOf(turn, level, "list");
     const fetch = () => walk(doors, bucket.name, pick(random, WALK_LIMITS), level);
     this.site.note(`${doors.who} lists the entries of ${bucket.name} at ${level ?? "its default"}`);
@@ -388,7 +416,7 @@ export class Workloads {
     const { range, readElement } = waysOf(workload);
     const isRange =
       shape === "row" && range !== undefined && turn.visitor?.remember !== "all" && happens(random, SHARES.wholeRow);
-    const place = { ...drawn, consistency: readLevelOf(turn), ...(isRange && { sort: undefined }) };
+    const place = { ...drawn, consistency: this.readLevelOf(turn), ...(isRange && { sort: undefined }) };
     const isOfElement = (shape === "set" || shape === "map") && readElement && happens(random, SHARES.element);
     const part = isOfElement ? pick(random, PARTS) : undefined;
     const way: Way<Place, Item[]> =
@@ -433,7 +461,7 @@ export class Workloads {
     }
     const namesTtl = hasTouch(turn) && !key.endsWith("kept") && (hasParts || shape === "counter");
     const ttl = namesTtl && happens(random, SHARES.ownTtl) ? pick(random, TTLS) : undefined;
-    const life = { ttlMs: ttl === undefined ? "any" : msOf(ttl), isExtensible: true } as const;
+    const life = lifeOf(key, ttl === undefined ? undefined : msOf(ttl));
     if (shape === "counter") {
       const count = this.increments.get(bucket.name) ?? 0;
       this.increments.set(bucket.name, count + 1);
@@ -453,8 +481,11 @@ export class Workloads {
       const partner = { ...turn, bucket: pick(random, partners) };
       const partnerShape = traitsOf(kindOf(partner.bucket.settings)).shape as Shape;
       const second = this.putOf(partner, this.placeOf(partner, partnerShape, "pair"));
-      const effects = [[bucket, effectOf(first)] as const, [partner.bucket, effectOf(second)] as const];
-      return this.apply(turn, transact, [first, second], effects);
+      // A transaction reveals its keys to the datacenters of its other buckets, but not its values.
+      const isRevealing = isRegional(bucket) !== isRegional(partner.bucket);
+      const puts = [first, second].map((put) => (isRevealing ? { ...put, key: put.key.replace(MARK, "") } : put));
+      const effects = puts.map((put) => [this.site.bucket(put.bucket), effectOf(put)] as const);
+      return this.apply(turn, transact, puts, effects);
     }
     return this.apply(turn, isAgreed(bucket) ? [...put, ...putAgreed] : put, first, [[bucket, effectOf(first)]]);
   }
@@ -480,15 +511,23 @@ export class Workloads {
   private placeOf({ workload, bucket, random, visitor }: Turn, shape: Shape, name: string): Place {
     const counter = Math.floor((this.increments.get(bucket.name) ?? 0) / COUNTER_BITS);
     const suffix = shape === "counter" && !name.endsWith("kept") ? counter : name;
-    const key = `${workload === "redis" ? `${bucket.name}:` : ""}${LETTERS[shape]}${suffix}`;
+    const key = `${workload === "redis" ? `${bucket.name}:` : ""}${LETTERS[shape]}${this.site.markOf(bucket)}${suffix}`;
     return { bucket: bucket.name, key, sort: shape === "row" ? pick(random, PARTS) : undefined, visitor };
   }
 
   private putOf({ workload, bucket, random }: Turn, place: Place): Put {
     const id = this.site.nextId();
+    const mark = this.site.markOf(bucket);
+    if (mark !== "") this.site.residency.noteValue(id);
     if (bucket.name === TABLE || !happens(random, SHARES.ownTtl)) return { ...place, id };
     if (place.sort === undefined && !place.key.endsWith("kept") && happens(random, SHARES.brief / SHARES.ownTtl)) {
-      return { ...place, key: place.key.replace(/\w+$/, BRIEF + id), id, ttl: BRIEF_TTL, ttlMs: msOf(BRIEF_TTL) };
+      return {
+        ...place,
+        key: place.key.replace(/\w+$/, BRIEF + mark + id),
+        id,
+        ttl: BRIEF_TTL,
+        ttlMs: msOf(BRIEF_TTL),
+      };
     }
     const ttl = pick(random, workload === "redis" ? TTLS : [...TTLS, "none"]);
     return { ...place, id, ttl, ttlMs: msOf(ttl) };
@@ -499,6 +538,14 @@ export class Workloads {
     if (!isAgreed(bucket)) return [];
     const buckets = [...this.site.buckets.values()];
     return buckets.filter((each) => isAgreed(each) && this.mayUse(workload, each));
+  }
+
+  private readLevelOf({ bucket, random, visitor }: Turn): Level | undefined {
+    if (visitor !== undefined && !happens(random, CALLER_SHARES.levelInSession)) return undefined;
+    const span = spanOf(bucket);
+    const level = drawLevel(random, isAgreed(bucket) ? ["ONE", "QUORUM"] : ["ONE", "QUORUM", "ALL"], span);
+    const isLocalAgreed = span?.isAgreed === true && (level === "LOCAL_QUORUM" || level === "EACH_QUORUM");
+    return isLocalAgreed && this.site.excuses("local agreed read") ? "QUORUM" : level;
   }
 
   private mayUse(workload: Workload, bucket: Bucket): boolean {
@@ -520,34 +567,28 @@ function hasTouch({ workload, bucket }: Turn): boolean {
   return isOfKind && waysOf(workload).touch !== undefined;
 }
 
-function readLevelOf({ bucket, random, visitor }: Turn): Level | undefined {
-  if (visitor !== undefined && !happens(random, CALLER_SHARES.levelInSession)) return undefined;
-  return drawLevel(random, isAgreed(bucket) ? ["ONE", "QUORUM"] : ["ONE", "QUORUM", "ALL"]);
-}
+function writeLevelOf({ bucket, random, visitor }: Turn, keyNumber: number, isRemoval: boolean): Level | undefined {
+  if (isAgreed(bucket)) return drawLevel(random, ["QUORUM"], spanOf(bucket));
+  const mustSeeAll = isRemoval && !WEAKLY_REMOVED.includes(kindOf(bucket.settings));
+  if (mustSeeAll && writesLocally(bucket)) return "EACH_QUORUM";
 
-function writeLevelOf({ bucket, random, visitor }: Turn, mayBeWeak: boolean): Level | undefined {
-  if (isAgreed(bucket)) return drawLevel(random, ["QUORUM"]);
+  const mayBeWeak = keyNumber < WEAK_KEYS && !mustSeeAll;
   const strengths: Strength[] = mayBeWeak ? ["ONE", "QUORUM", "ALL"] : ["QUORUM", "ALL"];
-  const isDrawn = visitor === undefined || happens(random, CALLER_SHARES.levelInSession);
-  const level = isDrawn ? drawLevel(random, strengths) : undefined;
-  return level ?? (visitor?.remember === "all" && !mayBeWeak ? "QUORUM" : undefined);
+  if (visitor === undefined || happens(random, CALLER_SHARES.levelInSession))
+    return drawLevel(random, strengths, spanOf(bucket));
+  // A session that remembers all has the most to do after a write at ONE.
+  return visitor.remember === "all" && mayBeWeak && happens(random, 0.5) ? "ONE" : undefined;
 }
 
-/** Without a level, a session uses ONE. One that remembers only writes does so only to read a key. */
-function termsOf({ visitor }: Turn, level: Level | undefined, use: "read" | "list" | "write"): Terms {
-  const isWeakByDefault = visitor !== undefined && (use === "read" || visitor.remember === "all");
-  return {
-    strength: strengthOf(level ?? (isWeakByDefault ? "ONE" : "QUORUM")),
-    session: use === "list" ? undefined : visitor,
-  };
+/** Without a level, a session reads a key at ONE. Its lists have its writes only if they name no level. */
+function termsOf({ bucket, doors, visitor }: Turn, level: Level | undefined, use: "read" | "list" | "write"): Terms {
+  const used = level ?? (visitor !== undefined && use === "read" ? "ONE" : undefined);
+  const session = use === "list" && level !== undefined ? undefined : visitor;
+  return { ...reachOf(used, spanOf(bucket), doors.datacenter), session };
 }
 
 function effectOf({ key, sort, id, ttlMs }: Put): Effect {
   return { scope: slotOf(key, sort), value: id, ttlMs };
-}
-
-export function isAgreed({ name, settings }: Bucket): boolean {
-  return name === TABLE || traitsOf(kindOf(settings)).settings.writes !== undefined;
 }
 
 function canUse(workload: Workload, { name, settings }: Bucket): boolean {
