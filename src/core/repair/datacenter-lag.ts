@@ -12,7 +12,6 @@
  */
 
 import { equalBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
-import { quorumOf } from "../coordinator/quorum.js";
 import type { NodeId } from "../ports.js";
 import { ownKey, ownRecord, readOwnRecord } from "../replica/storage-keys.js";
 import type { PartitionSet, Ring } from "../ring/ring.js";
@@ -111,7 +110,7 @@ export class DatacenterLag {
     const worst = new Map<string, number>();
     for (const group of this.sharing.groups) {
       const datacenter = ring.datacenterOf(group[0] as NodeId);
-      const ofMajority = group.map(lagOf).sort((a, b) => a - b)[quorumOf(group.length) - 1] as number;
+      const ofMajority = group.map(lagOf).sort((a, b) => a - b)[Math.floor(group.length / 2)] as number;
       worst.set(datacenter, Math.max(worst.get(datacenter) ?? 0, ofMajority, ...group.filter(isAlive).map(lagOf)));
     }
     return [...worst].map(([datacenter, lagMs]) => ({ datacenter, lagMs: Math.ceil(lagMs) }));
