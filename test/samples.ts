@@ -20,7 +20,7 @@ export const OF_PEERS = join("docs", "documents.md");
 /** Its sample needs the interpreter, which is an optional peer too. */
 const OF_SCRIPTS = join("docs", "redis.md");
 /** Their programs build on each other, in a cluster of their own: walkthroughs.long.ts runs them. */
-export const WALKTHROUGHS = [join("docs", "tutorial.md"), join("docs", "data-modelling.md")];
+export const WALKTHROUGHS = ["tutorial.md", "data-modelling.md", "regions.md"].map((name) => join("docs", name));
 const PAGES = ["README.md", ...manualPages().map((name) => join("docs", name))];
 const OF_SAMPLES = PAGES.filter((page) => ![OF_PEERS, OF_SCRIPTS, ...WALKTHROUGHS].includes(page));
 

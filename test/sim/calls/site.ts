@@ -37,8 +37,11 @@ export class Site {
   private readonly partitions = new Set<string[][]>();
   private beganMs = 0;
 
-  constructor(private readonly script: Script) {
-    this.cluster = new SimCluster(optionsOf(script));
+  constructor(
+    private readonly script: Script,
+    options: SimClusterOptions = optionsOf(script),
+  ) {
+    this.cluster = new SimCluster(options);
     this.time = new VirtualTime(this.cluster.clock);
   }
 
