@@ -59,7 +59,9 @@ const CALLS: Record<string, (subject: Subject) => Promise<unknown>> = {
   put: ({ bucket, key, options }) => bucket.put(key, { key }, options),
   delete: ({ bucket, key }) => bucket.delete(key),
   async batch({ db, bucket, key }) {
-    const { writes } = await db.batch({ writes: [key, `${key}+`].map((key) => ({ bucket: bucket.name, key, value: 1 })) });
+    const { writes } = await db.batch({
+      writes: [key, `${key}+`].map((key) => ({ bucket: bucket.name, key, value: 1 })),
+    });
     assert.ok(writes.every(({ ok }) => ok));
   },
   add: ({ db, key }) => db.bucket("counters").add(key, 1, { idempotencyKey: true }),
@@ -169,8 +171,7 @@ test("each call takes the round trips of the table, and works in a cut-off regio
         await make(claim, subject).catch((error) => wrong.push(`${claim.name} fails: ${error.message}`));
         counts.push(Math.floor((site.nowMs - beganMs) / ROUND_TRIP_MS));
       }
-      if (!counts.every((count) => isWithin(claim.roundTrips, count)))
-        wrong.push(`${claim.name} takes ${counts}`);
+      if (!counts.every((count) => isWithin(claim.roundTrips, count))) wrong.push(`${claim.name} takes ${counts}`);
     }
 
     site.cluster.network.partition([site.cluster.ids.slice(0, 3), site.cluster.ids.slice(3)]);
