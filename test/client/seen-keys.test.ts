@@ -152,6 +152,10 @@ test("tokens keep to their lengths with all their filters", () => {
     }
     const { length } = keys.token();
     assert.ok(length > 0.9 * lengthMax && length <= lengthMax, `${kind}: ${length}`);
+    for (const letter of "abcdefgh") {
+      keys.majorities.add([{ name: letter.repeat(30), isOfLocalBuckets: true }], keys.untilMs);
+      assert.ok(keys.token().length <= lengthMax, `${kind}, up to the datacenter ${letter}`);
+    }
   }
 });
 
@@ -199,6 +203,7 @@ test("a token names the majorities of its datacenters until they are forgotten, 
   clock.nowMs += HOUR_MS / 2;
   const moved = writtenIn(local("eu"), usual);
   assert.deepEqual(namesIn(moved), ["*,eu", "*"]);
+  assert.equal(Buffer.from(moved, "base64url")[0], 2, "the clients of release 0.12.0 open no later format");
   clock.nowMs += HOUR_MS / 2;
   assert.deepEqual(namesIn(moved), ["eu", ""]);
 

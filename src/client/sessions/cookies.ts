@@ -11,7 +11,7 @@ import { utf8, wordAt } from "../../util/bytes.js";
 import { hash128 } from "../../util/hash.js";
 import type { Address } from "../types/address.js";
 import { hashOf, type SeenKeys } from "./seen-keys.js";
-import { encodeGroupToken, groupOf, HASH_SEED, withMajorities } from "./token.js";
+import { encodeGroupToken, groupOf, HASH_SEED } from "./token.js";
 import type { SessionCookie } from "./types.js";
 import { areUsual, type Majority, UsedMajorities } from "./used-majorities.js";
 
@@ -39,9 +39,10 @@ export class CookieOfWrites {
     const maxAgeMs = 1000 * Math.ceil(this.ttlMs / 1000);
     const { untilMs } = keys;
     const majorities = this.majorities.live.map((majority) => ({ ...majority, untilMs }));
-    const [name, token] =
-      writtenGroups.size > 1 ? ["all", keys.tokenOfAnyWrites()] : [group, encodeGroupToken(group, untilMs)];
-    return { name: `murmur-${name}${suffixOf(majorities)}`, value: withMajorities(token, majorities), maxAgeMs };
+    const suffix = suffixOf(majorities);
+    if (writtenGroups.size > 1)
+      return { name: `murmur-all${suffix}`, value: keys.tokenOfAnyWrites(majorities), maxAgeMs };
+    return { name: `murmur-${group}${suffix}`, value: encodeGroupToken(group, untilMs, majorities), maxAgeMs };
   }
 }
 

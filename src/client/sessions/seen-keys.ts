@@ -23,9 +23,9 @@ import {
   type KeyEntry,
   type OverflowFilter,
   type Remembered,
+  roomFor,
   TOKEN_CHARACTERS_MAX,
   type TokenContent,
-  withMajorities,
 } from "./token.js";
 import { USUAL_MAJORITIES, UsedMajorities, type UsedMajority } from "./used-majorities.js";
 
@@ -110,14 +110,12 @@ export class SeenKeys {
   }
 
   token(): string {
-    return withMajorities(this.tokenOfKeys(), this.majorities.live);
-  }
-
-  private tokenOfKeys(): string {
-    if (this.kind === "writes") return encodeToken(this.contentWithin(WRITTEN_KEY_BYTES_MAX), 2);
-    const token = encodeToken(this.contentWithin(KEY_BYTES_MAX), 1);
-    if (token.length <= TOKEN_CHARACTERS_MAX) return token;
-    return encodeToken(this.contentWithin(KEY_BYTES_BESIDE_ALL_FILTERS_MAX), 1);
+    const majorities = this.majorities.live;
+    const within = (keyBytesMax: number, formatMin: 1 | 2) =>
+      encodeToken(this.contentWithin(keyBytesMax - roomFor(majorities)), formatMin, majorities);
+    if (this.kind === "writes") return within(WRITTEN_KEY_BYTES_MAX, 2);
+    const token = within(KEY_BYTES_MAX, 1);
+    return token.length <= TOKEN_CHARACTERS_MAX ? token : within(KEY_BYTES_BESIDE_ALL_FILTERS_MAX, 1);
   }
 
   /** When a key that is used now will be forgotten. */
@@ -126,8 +124,8 @@ export class SeenKeys {
   }
 
   /** A short token that stands for any writes at a quorum until now: all keys have overflowed in it. */
-  tokenOfAnyWrites(): string {
-    return encodeToken({ keys: [], filters: [fullFilter(this.untilMs)] }, 2);
+  tokenOfAnyWrites(majorities: readonly UsedMajority[] = []): string {
+    return encodeToken({ keys: [], filters: [fullFilter(this.untilMs)] }, 2, majorities);
   }
 
   private contentWithin(keyBytesMax: number): TokenContent {

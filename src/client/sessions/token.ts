@@ -1,12 +1,11 @@
 /**
  * The bytes of a session's token, which is their text in base64url.
  *
- *     token           format u8 | filters | quorum filters, only in format 2 | keys | checksum u32
+ *     token           format u8 | filters | quorum filters, only in format 2 | keys | carriers | checksum u32
  *     filters         count u8, then for each: until varint | bits
  *     quorum filters  count u8, then for each: until varint | is full u8 | bits, unless it is full
  *     keys            for each, the newest first: hash u53 | until varint | length varint | what was seen
- *     group token     format u8, which is 3 | until varint | group u8 | checksum u32
- *     local token     format u8, which is 4 | majorities | any other token, whose checksum covers all
+ *     group token     format u8, which is 3 | until varint | group u8 | majorities, unless usual | checksum u32
  *     majorities      count u8, then for each: until varint | is of local buckets u8 | name
  *
  * A group token is short for a quorum filter with the bits of all keys in one group. Cookies have such tokens.
@@ -15,12 +14,16 @@
  * A key whose `until` is 0 is a marker: its hash is 1 if the keys after it are on a quorum, and otherwise 0. Clients of
  * release 0.5.0 take a marker for an expired key, so they open every token of format 1. Their own tokens have no
  * markers. In format 2, the keys before the first marker are on a quorum.
+ *
+ * Two versions of an application share their tokens, so clients of release 0.12.0 must open one that names majorities.
+ * Its marker for a quorum is 2, which they take for none. The *carriers* are markers without keys, which they ignore:
+ * each has six bytes of the majorities in its hash. They take a cookie with majorities for one of all keys.
  */
 
 import { parseSeen } from "../../core/crdt/seen.js";
-import { MalformedBytes, Reader, setBit, Writer } from "../../util/bytes.js";
+import { MalformedBytes, NO_BYTES, Reader, setBit, Writer } from "../../util/bytes.js";
 import { hash128 } from "../../util/hash.js";
-import { areUsual, MAJORITIES_MAX, type UsedMajority } from "./used-majorities.js";
+import { areUsual, inAnyMajority, MAJORITIES_MAX, type UsedMajority } from "./used-majorities.js";
 
 export interface Remembered {
   /** What was seen, as the text that nodes take. */
@@ -56,9 +59,13 @@ const FILTER_BYTES = 512;
 const QUORUM_FILTER_BYTES = 128;
 const CHECKSUM_BYTES = 4;
 const GROUP_FORMAT = 3;
-const LOCAL_FORMAT = 4;
-/** The majorities come on top of `TOKEN_CHARACTERS_MAX`. Each takes about 15 characters, and with the longest name 100. */
-const MAJORITIES_CHARACTERS_MAX = 100 * MAJORITIES_MAX;
+const MARKERS = { noQuorum: 0, usualQuorum: 1, namedQuorum: 2 };
+const CARRIED_BYTES = 6;
+/** The hash of a carrier is its bytes plus this. */
+const CARRIER_BASE = 2 ** (8 * CARRIED_BYTES);
+const MARKER_BYTES = 10;
+/** The majorities take their room from the keys. This is enough for eight names of 14 characters. */
+const MAJORITIES_BYTES_MAX = 192;
 /** Keys fall into so many groups by their hashes. The number divides that of a filter's bits, and is part of format 3. */
 const GROUPS = 32;
 
@@ -76,14 +83,25 @@ export function countFitting(keys: readonly KeyEntry[], bytesMax: number): numbe
   let bytes = 0;
   for (const [index, entry] of keys.entries()) {
     const [, before] = keys[index - 1] ?? entry;
-    bytes += writeKey(new Writer(), entry, before.isOnQuorum).finish().length;
+    if (before.isOnQuorum !== entry[1].isOnQuorum) bytes += MARKER_BYTES;
+    bytes += writeKey(new Writer(), entry).finish().length;
     if (bytes > bytesMax) return index;
   }
   return keys.length;
 }
 
+/** The bytes that these majorities add to a token at most. */
+export function roomFor(majorities: readonly UsedMajority[]): number {
+  const carriers = carriersOf(majorities).length;
+  return carriers === 0 ? 0 : MARKER_BYTES * (carriers + 1);
+}
+
 /** The token has the earliest format from `formatMin` on that can hold the content. */
-export function encodeToken({ keys, filters }: TokenContent, formatMin: 1 | 2): string {
+export function encodeToken(
+  { keys, filters }: TokenContent,
+  formatMin: 1 | 2,
+  majorities: readonly UsedMajority[] = [],
+): string {
   if (keys.length === 0 && filters.length === 0) return "";
   const ofQuorum = filters.filter(({ isOnQuorum }) => isOnQuorum);
   const others = filters.filter(({ isOnQuorum }) => !isOnQuorum);
@@ -98,12 +116,17 @@ export function encodeToken({ keys, filters }: TokenContent, formatMin: 1 | 2): 
     if (!isFull) writer.raw(bits);
   }
 
-  let isOnQuorum = format === 2 || keys[0]?.[1].isOnQuorum === true;
-  if (format === 1) writeMarker(writer, isOnQuorum);
+  const carriers = carriersOf(majorities);
+  const quorumMarker = carriers.length === 0 ? MARKERS.usualQuorum : MARKERS.namedQuorum;
+  let marker = format === 2 ? MARKERS.usualQuorum : undefined;
+  if (marker === undefined && keys.length === 0) writeMarker(writer, MARKERS.noQuorum);
   for (const entry of keys) {
-    writeKey(writer, entry, isOnQuorum);
-    isOnQuorum = entry[1].isOnQuorum;
+    const own = entry[1].isOnQuorum ? quorumMarker : MARKERS.noQuorum;
+    if (own !== marker) writeMarker(writer, own);
+    marker = own;
+    writeKey(writer, entry);
   }
+  for (const carrier of carriers) writeMarker(writer, carrier);
   return textOf(writer);
 }
 
@@ -111,18 +134,27 @@ export function groupOf(hash: number): number {
   return hash % GROUPS;
 }
 
-/** The token under which all keys of one group are read at QUORUM. */
-export function encodeGroupToken(group: number, untilMs: number): string {
-  return textOf(new Writer().u8(GROUP_FORMAT).varint(untilMs).u8(group));
+/** The token under which all keys of one group are read at a quorum. */
+export function encodeGroupToken(group: number, untilMs: number, majorities: readonly UsedMajority[]): string {
+  return textOf(new Writer().u8(GROUP_FORMAT).varint(untilMs).u8(group).raw(bytesOf(majorities)));
 }
 
-/** The token that names these majorities, if it has to. */
-export function withMajorities(token: string, majorities: readonly UsedMajority[]): string {
-  if (token === "" || areUsual(majorities)) return token;
-  const writer = new Writer().u8(LOCAL_FORMAT).u8(majorities.length);
+/** There are no bytes if the token need not name these majorities. */
+function bytesOf(majorities: readonly UsedMajority[]): Uint8Array {
+  if (areUsual(majorities)) return NO_BYTES;
+  const writer = new Writer().u8(majorities.length);
   for (const { untilMs, isOfLocalBuckets, name } of majorities)
     writer.varint(untilMs).u8(Number(isOfLocalBuckets)).text(name);
-  return textOf(writer.raw(Buffer.from(token, "base64url").subarray(0, -CHECKSUM_BYTES)));
+  const bytes = writer.finish();
+  return bytes.length <= MAJORITIES_BYTES_MAX ? bytes : bytesOf(inAnyMajority(majorities));
+}
+
+function carriersOf(majorities: readonly UsedMajority[]): number[] {
+  const bytes = bytesOf(majorities);
+  const length = Math.ceil(bytes.length / CARRIED_BYTES);
+  if (length === 0) return [];
+  const padded = Buffer.concat([bytes], length * CARRIED_BYTES);
+  return Array.from({ length }, (_, index) => CARRIER_BASE + padded.readUIntBE(index * CARRIED_BYTES, CARRIED_BYTES));
 }
 
 function textOf(writer: Writer): string {
@@ -130,56 +162,63 @@ function textOf(writer: Writer): string {
   return Buffer.concat([content, checksumOf(content)]).toString("base64url");
 }
 
-function writeKey(writer: Writer, [hash, { seen, isOnQuorum, untilMs }]: KeyEntry, wasOnQuorum: boolean): Writer {
-  if (isOnQuorum !== wasOnQuorum) writeMarker(writer, isOnQuorum);
+function writeKey(writer: Writer, [hash, { seen, untilMs }]: KeyEntry): Writer {
   const bytes = Buffer.from(seen, "base64url");
   return writer.u53(hash).varint(untilMs).varint(bytes.length).raw(bytes);
 }
 
-function writeMarker(writer: Writer, isOnQuorum: boolean): void {
-  writer.u53(Number(isOnQuorum)).varint(0).varint(0);
+function writeMarker(writer: Writer, hash: number): void {
+  writer.u53(hash).varint(0).varint(0);
 }
 
-/** Without `hasLevels` the token is of release 0.5.0, and does not say what is on a quorum. */
-type Decoded = TokenContent & { readonly hasLevels: boolean };
+interface Decoded extends TokenContent {
+  /** Without this the token is of release 0.5.0, and does not say what is on a quorum. */
+  readonly hasLevels: boolean;
+  /** Undefined if the token names none. */
+  readonly majorities: readonly UsedMajority[] | undefined;
+}
 
 /** Throws MalformedBytes. */
-export function decodeToken(token: string): Decoded & { readonly majorities: readonly UsedMajority[] | undefined } {
-  if (token.length > TOKEN_CHARACTERS_MAX + MAJORITIES_CHARACTERS_MAX) throw new MalformedBytes("it is too long");
+export function decodeToken(token: string): Decoded {
+  if (token.length > TOKEN_CHARACTERS_MAX) throw new MalformedBytes("it is too long");
   const bytes = Buffer.from(token, "base64url");
   const content = bytes.subarray(0, -CHECKSUM_BYTES);
   if (!bytes.subarray(-CHECKSUM_BYTES).equals(checksumOf(content))) throw new MalformedBytes("it was cut or changed");
   const reader = new Reader(content);
-  const majorities = reader.skipIf(LOCAL_FORMAT) ? readMajorities(reader) : undefined;
-  return { ...readContent(reader), majorities };
-}
-
-function readMajorities(reader: Reader): UsedMajority[] {
-  const length = reader.u8();
-  if (length > MAJORITIES_MAX) throw new MalformedBytes("it has too many parts");
-  return Array.from({ length }, () => ({
-    untilMs: reader.varint(),
-    isOfLocalBuckets: reader.u8() === 1,
-    name: reader.text(),
-  }));
-}
-
-function readContent(reader: Reader): Decoded {
   const format = reader.u8();
-  if (format === GROUP_FORMAT) return { keys: [], filters: [readGroupFilter(reader)], hasLevels: true };
+  if (format === GROUP_FORMAT)
+    return { keys: [], filters: [readGroupFilter(reader)], hasLevels: true, majorities: readMajorities(reader) };
   if (format !== 1 && format !== 2) throw new MalformedBytes("a later release has made it");
   const filters = [...readFilters(reader, false), ...(format === 2 ? readFilters(reader, true) : [])];
 
   const keys: KeyEntry[] = [];
+  const carried = new Writer();
   let isOnQuorum = format === 2 ? true : undefined;
   while (reader.remaining > 0) {
     const [hash, untilMs] = [reader.u53(), reader.varint()];
     const seen = Buffer.from(reader.raw(reader.varint())).toString("base64url");
     if (parseSeen(seen) === undefined) throw new MalformedBytes("one of its keys cannot be read");
-    if (untilMs === 0) isOnQuorum = hash === 1;
-    else keys.push([hash, { seen, isOnQuorum: isOnQuorum === true, untilMs }]);
+    if (untilMs !== 0) keys.push([hash, { seen, isOnQuorum: isOnQuorum === true, untilMs }]);
+    else if (hash >= CARRIER_BASE) carried.raw(bytesInCarrier(hash));
+    else isOnQuorum = hash === MARKERS.usualQuorum || hash === MARKERS.namedQuorum;
   }
-  return { keys, filters, hasLevels: isOnQuorum !== undefined };
+  const majorities = readMajorities(new Reader(carried.finish()));
+  return { keys, filters, hasLevels: isOnQuorum !== undefined, majorities };
+}
+
+function bytesInCarrier(hash: number): Uint8Array {
+  return new Writer().u53(hash).finish().subarray(-CARRIED_BYTES);
+}
+
+function readMajorities(reader: Reader): UsedMajority[] | undefined {
+  if (reader.remaining === 0) return undefined;
+  const length = reader.u8();
+  if (length === 0 || length > MAJORITIES_MAX) throw new MalformedBytes("its majorities cannot be read");
+  return Array.from({ length }, () => ({
+    untilMs: reader.varint(),
+    isOfLocalBuckets: reader.u8() === 1,
+    name: reader.text(),
+  }));
 }
 
 function readFilters(reader: Reader, isOnQuorum: boolean): OverflowFilter[] {
@@ -197,7 +236,7 @@ function readFilters(reader: Reader, isOnQuorum: boolean): OverflowFilter[] {
 function readGroupFilter(reader: Reader): OverflowFilter {
   const filter = emptyFilter(true, reader.varint());
   const group = reader.u8();
-  if (group >= GROUPS || reader.remaining > 0) throw new MalformedBytes("its group of keys cannot be read");
+  if (group >= GROUPS) throw new MalformedBytes("its group of keys cannot be read");
   for (let bit = group; bit < 8 * filter.bits.length; bit += GROUPS) setBit(filter.bits, bit);
   return filter;
 }

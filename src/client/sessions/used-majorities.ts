@@ -28,6 +28,12 @@ export function inAllBuckets(name: string): Majority[] {
   return [true, false].map((isOfLocalBuckets) => ({ name, isOfLocalBuckets }));
 }
 
+/** What stands for these majorities if there is no room to name them. */
+export function inAnyMajority(majorities: readonly UsedMajority[]): UsedMajority[] {
+  const untilMs = Math.max(...majorities.map((each) => each.untilMs));
+  return inAllBuckets(ANY_MAJORITY).map((each) => ({ ...each, untilMs }));
+}
+
 /** All that a session uses in a cluster without local levels, and all that a token means if it names none. */
 export const USUAL_MAJORITIES: readonly Majority[] = inAllBuckets(ALL_DATACENTERS);
 
@@ -48,8 +54,7 @@ export class UsedMajorities {
       else known.untilMs = Math.max(known.untilMs, untilMs);
     }
     if (this.all.length <= MAJORITIES_MAX || this.live.length <= MAJORITIES_MAX) return;
-    const lastMs = Math.max(...this.all.map((each) => each.untilMs));
-    this.all = inAllBuckets(ANY_MAJORITY).map((each) => ({ ...each, untilMs: lastMs }));
+    this.all = inAnyMajority(this.all);
   }
 
   /** Keeps them all for as long as a key that may be on any of them. */
