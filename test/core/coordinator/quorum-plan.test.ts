@@ -116,3 +116,17 @@ test("a level that names majorities needs these, and one of all replicas for a n
     "4 of 7",
   ]);
 });
+
+test("a majority of all replicas and of one datacenter needs no other datacenter, if that one has enough", () => {
+  const groupsWithout = (down: string) => {
+    const replicas = ["us1", "us2", "us3", "eu1", "eu2"].map((node) => ({
+      node,
+      datacenter: node.slice(0, 2),
+      alive: !down.includes(node),
+      avoided: false,
+    }));
+    const plan = planFor("QUORUM_IN:*,us", replicas, { self: "us1", datacenter: "us" });
+    return plan.ok && plan.groups.map((group) => `${group.needed} of ${group.replicas.length}`).join(", ");
+  };
+  assert.deepEqual(["us3 eu1", "eu1 eu2", "us3 eu1 eu2"].map(groupsWithout), ["2 of 3, 1 of 2", "3 of 3", false]);
+});
