@@ -7,7 +7,7 @@
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ChangePageResponse, ChangeResponse } from "../../api/responses.js";
-import { whyNotCaughtUp } from "../../client/feed/pages.js";
+import { preferenceOfReader, whyNotCaughtUp } from "../../client/feed/pages.js";
 import { PageGrowth } from "../../util/page-growth.js";
 import { bucketNamed } from "../connection/bucket-names.js";
 import { type Cluster, type ClusterOptions, jsonOf, openCluster, problemFailure } from "../connection/cluster.js";
@@ -87,7 +87,9 @@ class PageReader {
   private async ask(after: string): Promise<ChangePageResponse> {
     const { prefix, key, follow, reset } = this.options;
     const query = { after, prefix, key, limit: String(this.growth.limit), wait: follow ? `${WAIT_MS}ms` : undefined };
-    const response = await this.cluster.ask({ method: "GET", path: `/v1/buckets/${this.bucket}/changes`, query });
+    const path = `/v1/buckets/${this.bucket}/changes`;
+    const headers = { Prefer: preferenceOfReader(this.cluster.urls.length === 1) };
+    const response = await this.cluster.ask({ method: "GET", path, query, headers });
     this.hasReachedCluster = true;
     if (response.status === 200) return jsonOf(response) as ChangePageResponse;
     const failure = problemFailure(response);

@@ -17,8 +17,6 @@ import type { ChangesOptions } from "./types.js";
 
 /** How long a node holds back an empty page. A node that hangs delays the reader by this time, so it is short. */
 const WAIT_MS = 5000;
-/** Nodes of the previous release ignore this preference, and always read at QUORUM. */
-const ROAMING = ["Prefer", "any-datacenter"];
 
 export async function askForPage(
   shared: ClientDeps,
@@ -42,12 +40,19 @@ export async function askForPage(
   const call = { method: "GET", path, fields: ["changes"], isWrite: false, isForFeed: true, waitsUntilMs } as const;
   // `throughOutages` does the waiting, and tells the reader of each failure.
   const bounds = { timeoutMs: timeoutMs + waitMs, signal, isPatient: false };
-  // A cursor that has been in every datacenter would need them all.
-  const roaming = shared.knownNodes.localLevels.isTied ? [] : ROAMING;
-  const { json, from } = await askAny(shared, { ...call, headers: [...headers, ...roaming] }, bounds);
+  const prefer = preferenceOfReader(shared.knownNodes.localLevels.isTied);
+  const { json, from } = await askAny(shared, { ...call, headers: [...headers, "Prefer", prefer] }, bounds);
   const page = json as ChangePageResponse;
   if (Array.isArray(page.changes) && typeof page.next === "string") return page;
   throw badResponse("a page of changes", from.url, false);
+}
+
+/**
+ * Tells the node whether a reader keeps to one datacenter. The cursor of one that does not would come to need them all.
+ * Nodes of the previous release ignore this preference, and always read at QUORUM.
+ */
+export function preferenceOfReader(isTied: boolean): string {
+  return isTied ? "own-datacenter" : "any-datacenter";
 }
 
 /** Why a reader that does not follow the feed cannot catch up after this page, if so. */

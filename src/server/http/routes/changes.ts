@@ -15,6 +15,7 @@ import type { Failed } from "../../../core/coordinator/requests.js";
 import type { ChangesOutcome, ChangesPage, ChangesRefusal, ChangesRequest } from "../../../core/feed/feed-api.js";
 import { cursorIn } from "../../../core/feed/feed-cursor.js";
 import { levelOfCursor } from "../../../core/feed/feed-majorities.js";
+import { mayRoamUntold } from "../../../core/previous-release.js";
 import { BLOOM_BYTES_MAX } from "../../../util/bloom-filter.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
 import type { Complete } from "../../edge/complete.js";
@@ -42,7 +43,7 @@ interface ChangesCall {
   readonly wantedKeys: Uint8Array | undefined;
 }
 
-const PREFERS_ANY_DATACENTER = /(^|,)\s*any-datacenter\s*(,|;|$)/i;
+const DATACENTER_PREFERENCE = /(?:^|,)\s*(any|own)-datacenter\s*(,|;|$)/i;
 
 export const GET_CHANGES: DataRoute<string> = {
   method: "GET",
@@ -139,7 +140,8 @@ function follow(call: ChangesCall, after: string | undefined): Promise<ChangesOu
   const { edge, request, response, bucket, query, wantedKeys } = call;
   const { prefix, key, keysMax: limit, timeoutMs, hedge } = query;
   const waitMs = edge.draining || response.destroyed || request.socket.readableEnded ? 0 : query.waitMs;
-  const isRoaming = PREFERS_ANY_DATACENTER.test(String(request.headers.prefer ?? ""));
+  const preferred = DATACENTER_PREFERENCE.exec(String(request.headers.prefer ?? ""))?.[1]?.toLowerCase();
+  const isRoaming = preferred === undefined ? mayRoamUntold(request.headers["user-agent"]) : preferred === "any";
   const onLeft = () => edge.waitingReaders.get(response)?.();
   response.once("close", onLeft);
   // A connection stays open when its client has ended its side, so that is all that a client's leaving may show.
