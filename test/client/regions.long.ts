@@ -5,10 +5,11 @@ import type { ChangePageResponse } from "../../src/api/responses.js";
 import { MurmurClient, type MurmurClientOptions } from "../../src/client/client.js";
 import { SESSION_TTL_MS, SeenKeys } from "../../src/client/sessions/seen-keys.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
-import { murmur } from "../cli/harness.js";
+import { murmur, temporaryFolder } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
 import { DETECTS_FAILURES, PATIENCE_MS } from "../patience.js";
 import { startCluster } from "../patient-cluster.js";
+import { RawClient } from "../server/redis/harness.js";
 
 const NODES = { us: ["us1", "us2", "us3"], eu: ["eu1"], ap: ["ap1"] };
 const WRITES = { remember: "writes" } as const;
@@ -29,7 +30,7 @@ before(async () => {
     global: { consistency: { read: "QUORUM", write: "QUORUM" } },
   } as const;
   const consistency = { read: "LOCAL_QUORUM", write: "LOCAL_QUORUM" } as const;
-  const options = { nodes, replication: { us: 3, eu: 1, ap: 1 }, consistency, partitions: 8, buckets };
+  const options = { nodes, replication: { us: 3, eu: 1, ap: 1 }, consistency, partitions: 8, buckets, redis: true };
   cluster = await startCluster(options, DETECTS_FAILURES);
   await clientIn("us").createBucket("articles", ARTICLES);
 });
@@ -39,6 +40,8 @@ after(async () => {
 });
 
 const urlIn = (datacenter: Datacenter) => cluster.node(`${datacenter}1`).url;
+
+const redisIn = (datacenter: Datacenter) => RawClient.to(Number(new URL(urlIn(datacenter)).port));
 
 /** A client that has not learned the cluster yet. Its calls have no timeout of their own, so none waits for a cut to end. */
 function clientIn(datacenter: Datacenter, options: Partial<MurmurClientOptions> = {}): MurmurClient {
@@ -91,6 +94,23 @@ test("a client's own local level does not apply to an agreed bucket, and one tha
   assert.equal((await earlier.bucket("later").get("k")).found, false);
 });
 
+test("a batch of a client with a local level has agreed and other buckets, each at its level", async () => {
+  const items = ["logins", "global", "logins", "profiles"].map((bucket, index) => ({ bucket, key: `mixed/${index}` }));
+  const db = clientIn("ap", LOCAL);
+  await db.batch({ writes: items.map((item, value) => ({ ...item, value })) }, { partial: false });
+  const { reads } = await db.batch({ reads: items });
+  assert.deepEqual(
+    reads.map((read) => read.ok && read.value),
+    [0, 1, 2, 3],
+  );
+
+  const writes = [
+    { bucket: "logins", key: "mixed/0", value: 4, ifAbsent: true },
+    { bucket: "profiles", key: "mixed/3", delete: true },
+  ] as const;
+  await assert.rejects(db.batch({ writes }, { partial: false }), { mayHaveApplied: true });
+});
+
 test("in a datacenter that is cut off", async (context) => {
   const ap = clientIn("ap");
   const feed = ap.bucket("profiles").changes({ after: "now" });
@@ -110,6 +130,15 @@ test("in a datacenter that is cut off", async (context) => {
       await assert.rejects(clientIn("ap", { consistency, timeoutMs: 2000 }).bucket("logins").get("cookie"));
   });
 
+  await context.test("the local items of a batch do not depend on its agreed ones", async () => {
+    const reads = ["logins", "global"].map((bucket) => ({ bucket, key: "mixed/1" }));
+    const result = await clientIn("ap", LOCAL).batch({ reads }, { timeoutMs: 2000 });
+    assert.deepEqual(
+      result.reads.map(({ ok }) => ok),
+      [false, true],
+    );
+  });
+
   await context.test("a session reads and lists its writes, by its token and by its cookie", async () => {
     for (const [bucket, options] of [
       ["settings", {}],
@@ -120,7 +149,7 @@ test("in a datacenter that is cut off", async (context) => {
       for (const tokens of [session.token(), [session.cookie()?.value]]) {
         const resumed = () => clientIn("ap", options).session(tokens, WRITES).bucket(bucket);
         assert.equal((await resumed().get("ada")).value, "dark");
-        assert.deepEqual((await resumed().keys()).keys, ["ada"]);
+        assert.deepEqual((await resumed().keys({ prefix: "a" })).keys, ["ada"]);
         await resumed().put("ada", "dark", LOCAL);
       }
     }
@@ -149,15 +178,19 @@ test("in a datacenter that is cut off", async (context) => {
   );
 
   await context.test("the feed of a client without a datacenter is tied to none", async () => {
-    const page = await fetch(`${urlIn("eu")}/v1/buckets/profiles/changes`, { headers: { prefer: "any-datacenter" } });
-    const { level, unreachable } = (await page.json()) as ChangePageResponse;
-    assert.deepEqual([level, unreachable], [undefined, ["ap"]]);
+    // The client of release 0.12.0 sends no preference.
+    for (const headers of [{ prefer: "any-datacenter" }, { "user-agent": "murmur" }]) {
+      const page = await fetch(`${urlIn("eu")}/v1/buckets/profiles/changes`, { headers });
+      const { level, unreachable } = (await page.json()) as ChangePageResponse;
+      assert.deepEqual([level, unreachable], [undefined, ["ap"]]);
+    }
   });
 
   await context.test("a deletion is refused on both sides", async () => {
     for (const datacenter of ["us", "ap"] as const) {
       const profiles = clientIn(datacenter, { timeoutMs: 2000 }).bucket("profiles");
       await assert.rejects(profiles.deleteAll({ prefix: "a" }), { mayHaveApplied: false });
+      await (await redisIn(datacenter)).expect(["FLUSHDB", /^-NOREPLICAS/]);
     }
   });
 });
@@ -182,12 +215,27 @@ test("a session that has moved needs its earlier datacenter, and no third one", 
   await assert.rejects(keysIn("eu", ofPreviousRelease, 2000));
 });
 
-test("deleteAll and an export work beside a dead node, and ask each datacenter", async () => {
+test("deletions, an export and a rewind work beside a dead node, and ask each datacenter", async () => {
   const tenants = clientIn("ap").bucket("tenants");
   await tenants.put("acme/ada", 1);
+  await (await redisIn("ap")).expect(["SET cached 1", "+OK"]);
+  const folder = temporaryFolder();
+  await succeeds(`backup ${folder}`);
   await cluster.kill("us3");
   await untilSeen((node) => node === "us3");
   const { code, stdout } = await murmur(["export", "tenants", "--node", urlIn("eu")]);
   assert.deepEqual([code, stdout.includes("acme/ada")], [0, true]);
   assert.deepEqual(await tenants.deleteAll({ prefix: "acme/" }), { deleted: 1 });
+
+  await succeeds(`bucket rewind tenants --from-backup ${folder} --no-undo --yes`);
+  assert.equal((await tenants.get("acme/ada")).value, 1);
+  await succeeds("bucket clear tenants --yes");
+  assert.equal((await tenants.get("acme/ada")).found, false);
+  await (await redisIn("eu")).expect(["FLUSHDB", "+OK"]);
+  await (await redisIn("ap")).expect(["EXISTS cached", /^0$/]);
 });
+
+async function succeeds(line: string): Promise<void> {
+  const { code, stderr } = await murmur([...line.split(" "), "--config", cluster.file]);
+  assert.equal(code, 0, `${line}: ${stderr}`);
+}

@@ -102,23 +102,19 @@ function defaultLevelsIn({ levels, localClientLevels: own, knownNodes }: Default
   return { read: unlessOwn("read"), write: unlessOwn("write") };
 }
 
-/**
- * The level of a batch's reads or writes if it names none. It has only one for all its buckets. If the client's own
- * applies to some of them, it is left to each bucket, unless that would change the level of these. Reads then take a
- * level that suits all. No write level does, so the node refuses the writes of the agreed buckets.
- */
-export function defaultLevelOfBatch(
-  deps: DefaultsDeps & { readonly knownNodes: { consistencyOf(bucket: string): BucketLevels | undefined } },
-  use: Use,
-  items: readonly { readonly bucket: string }[],
-): Consistency | undefined {
-  const level = deps.levels[use];
-  if (deps.localClientLevels === undefined) return level;
-  const others = items.filter(({ bucket }) => defaultLevelsIn(deps, bucket)[use] === level);
-  if (others.length === items.length) return level;
-  const isDefault = (bucket: string) => deps.knownNodes.consistencyOf(bucket)?.[use] === String(level).toUpperCase();
-  if (others.every(({ bucket }) => isDefault(bucket))) return undefined;
-  return use === "read" ? "EACH_QUORUM" : level;
+type Items = readonly { readonly bucket: string }[];
+
+/** The level of a batch's reads or writes if it names none. */
+export function defaultLevelOfBatch(deps: DefaultsDeps, use: Use, items: Items): Consistency | undefined {
+  const [first] = items;
+  if (first === undefined || haveTwoDefaultLevels(deps, use, items)) return deps.levels[use];
+  return defaultLevelsIn(deps, first.bucket)[use];
+}
+
+/** Whether the client's own level applies to some of these items, and not to others. */
+export function haveTwoDefaultLevels(deps: DefaultsDeps, use: Use, items: Items): boolean {
+  if (deps.localClientLevels === undefined) return false;
+  return new Set(items.map(({ bucket }) => defaultLevelsIn(deps, bucket)[use])).size > 1;
 }
 
 /** The level that a request to this bucket names, as `levelOf` finds it. Throws as `checkLocalLevel` does. */
