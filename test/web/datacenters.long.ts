@@ -99,14 +99,18 @@ test("calls, a lock, a feed, a watch and a subscription follow the client away f
     await db.transaction(async (tx) => tx.put("logins", round, "v"));
     assert.equal((await db.batch({ writes: [{ bucket: "carts", key: round, value: "v" }] })).writes[0]?.ok, true);
     await eventually(() => db.publish("news", round).then(() => seen.messages.includes(round)));
-    await eventually(() => seen.changes.includes(round) && seen.watched.includes(round));
   };
+  const untilRead = (round: string) => eventually(() => seen.changes.includes(round) && seen.watched.includes(round));
   await worksIn("eu1", "before");
+  await untilRead("before");
   await cluster.kill("eu1");
   await worksIn("us1", "away");
+  // The readers that have read in eu wait for it, so that no key goes back.
   await untilStatus("ap1", /^The datacenter eu \(eu1\) is down, or cut off from us and ap:/);
   await cluster.start("eu1");
   await worksIn("eu1", "back");
+  await untilRead("back");
+  await eventually(() => seen.changes.includes("away"));
 
   assert.equal((await metricAt("ap1", "murmur_subscriptions")) || 0, 0);
   await lock.release();
