@@ -6,15 +6,16 @@
  * what the link carries.
  *
  * A patch needs a base that both have. The replica's record is one only while no other datacenter writes the key. So the
- * replica is also asked to keep some states in memory, one at a time, and the last that it has confirmed is the base. A
- * replica that lacks the base merges nothing, and is sent the write again with the next base, and in the end whole.
+ * replica is also asked to keep some states in memory, one at a time, and the last that it has confirmed is the base. In
+ * a burst that one soon lacks many changes, so the state that is still on its way takes its place. A replica that lacks
+ * the base merges nothing, and is sent the write again with the next base, and in the end whole.
  *
  * The read before an update names the confirmed base too, because the replicas of a busy key always differ a little.
  */
 
 import { bytesToMapKey, lastingCopy } from "../../../util/bytes.js";
 import { timeLeftMs } from "../../../util/request-time.js";
-import { TransientSet } from "../../../util/transient-map.js";
+import { TransientMap } from "../../../util/transient-map.js";
 import type { NodeId } from "../../ports.js";
 import { recordDigest } from "../../replica/storage-keys.js";
 import type { Entry, MessageOf, OnReply, Request } from "../../rpc/messages.js";
@@ -28,12 +29,16 @@ export interface PatchableEntry extends Entry {
   readonly before?: Uint8Array;
 }
 
+type PatchesDeps = Pick<CoordinatorDeps, "clock" | "clusterVersion" | "roundTripMsTo" | "largeBytesMin">;
+
 interface ConfirmedBase extends PatchBase {
   readonly confirmedMs: number;
 }
 
 /** An older base may be forgotten, or lack many changes of others. The replica's record is then tried first. */
 const FRESH_MS = 2000;
+/** The round trips of patches that miss their bases may take this share of a write's time. */
+const MISSES_SHARE_MAX = 0.5;
 const NO_CANCEL = () => {};
 
 /** The forms of one entry. Replicas that get the same form get the same object, which lets them share a relay. */
@@ -78,11 +83,11 @@ interface Sending {
 /** Its `call` takes the place of that in the dependencies. */
 export class Patches {
   private readonly confirmed = new PatchBases<ConfirmedBase>(1);
-  /** The records and replicas with a base that is not confirmed yet. */
-  private readonly offering = new TransientSet<string>();
+  /** The base that is not confirmed yet, for each record and replica that has one. */
+  private readonly offered = new TransientMap<string, PatchBase>();
   private readonly formsByEntry = new WeakMap<Entry, EntryForms>();
 
-  constructor(private readonly deps: Pick<CoordinatorDeps, "clock" | "clusterVersion">) {}
+  constructor(private readonly deps: PatchesDeps) {}
 
   around(call: RpcCall): RpcCall {
     return (to, request, timeoutMs, onReply) => {
@@ -91,7 +96,7 @@ export class Patches {
         return this.read(call, to, asked, timeoutMs, onReply as OnReply<"conditional-read">);
       const isPatchable = asked.kind === "merge" && asked.entries.some(hasBefore);
       if (!isPatchable || !this.deps.clusterVersion.has(13)) return call(to, request, timeoutMs, onReply);
-      const sendings = asked.entries.map((entry) => this.sendingOf(to, entry));
+      const sendings = asked.entries.map((entry) => this.sendingOf(to, entry, timeoutMs));
       this.send(call, to, sendings, timeoutMs, onReply as OnReply<"merge">);
       // A write is never cancelled.
       return NO_CANCEL;
@@ -116,19 +121,35 @@ export class Patches {
     });
   }
 
-  private sendingOf(to: NodeId, entry: PatchableEntry): Sending {
+  private sendingOf(to: NodeId, entry: PatchableEntry, timeoutMs: number): Sending {
     if (!hasBefore(entry)) return { forms: [entry] };
     const forms = this.formsByEntry.getOrInsertComputed(entry, () => new EntryForms(entry));
     const name = nameOf(to, entry.storageKey);
-    const isKept = this.offering.has(name) ? undefined : true;
-    this.offering.add(name);
+    const onItsWay = this.offered.get(name);
+    const isKept = onItsWay === undefined ? true : undefined;
+    if (isKept) this.offered.set(name, forms.base);
 
-    const [confirmed] = this.confirmed.of(to, entry.storageKey);
-    const isFresh = confirmed !== undefined && this.deps.clock.nowMs() - confirmed.confirmedMs < FRESH_MS;
-    // The record is a guess. While one is on its way, no further write risks a miss.
-    const bases = [isKept && !isFresh ? forms.recordBase : undefined, confirmed];
+    const bases = this.basesFor(forms, this.confirmed.of(to, entry.storageKey)[0], onItsWay);
     const patches = bases.flatMap((base) => (base && forms.patchedOn(base, isKept)) ?? []);
-    return { forms: [...patches, forms.whole(isKept)], offered: isKept && forms.base };
+    const missesMax = Math.floor((MISSES_SHARE_MAX * timeoutMs) / this.deps.roundTripMsTo(to));
+    return { forms: [...patches.slice(0, missesMax), forms.whole(isKept)], offered: isKept && forms.base };
+  }
+
+  /** The bases in the order in which they are tried. Only the confirmed one is no guess. */
+  private basesFor(
+    forms: EntryForms,
+    confirmed: ConfirmedBase | undefined,
+    onItsWay: PatchBase | undefined,
+  ): (PatchBase | undefined)[] {
+    const { clock, largeBytesMin } = this.deps;
+    if (onItsWay === undefined) {
+      const isFresh = confirmed !== undefined && clock.nowMs() - confirmed.confirmedMs < FRESH_MS;
+      return isFresh && forms.patchedOn(confirmed, true) ? [confirmed] : [forms.recordBase, confirmed];
+    }
+    const patch = confirmed && forms.patchedOn(confirmed, undefined);
+    if (patch !== undefined && patch.state.length < largeBytesMin) return [confirmed];
+    // If the write with that base misses its own, it is sent again before this one is.
+    return forms.patchedOn(onItsWay, undefined) ? [onItsWay, onItsWay] : [confirmed];
   }
 
   private send(call: RpcCall, to: NodeId, all: readonly Sending[], timeoutMs: number, done: OnReply<"merge">): void {
@@ -151,7 +172,7 @@ export class Patches {
   private endOffer(to: NodeId, { forms, offered }: Sending, isConfirmed: boolean): void {
     if (offered === undefined) return;
     const { storageKey } = forms[0] as Entry;
-    this.offering.delete(nameOf(to, storageKey));
+    this.offered.delete(nameOf(to, storageKey));
     if (isConfirmed) this.confirmed.add(to, storageKey, { ...offered, confirmedMs: this.deps.clock.nowMs() });
   }
 }

@@ -71,6 +71,29 @@ for (const level of ["LOCAL_QUORUM", "QUORUM"] as const) {
   });
 }
 
+test("a burst of increments sends a few kilobytes each, before any base is confirmed and while anti-entropy runs", () => {
+  const usage = new Usage(IDS / 2, { limits: { syncIntervalMs: 500, settleMs: 500 } });
+  // The counter has grown so quickly that the last confirmed base lacks most of its idempotency keys.
+  const bytes = usage.bytesOf(() => {
+    for (let count = 0; count < 20; count++) succeeded(usage.write("n1", usage.increment()));
+  });
+  assert.ok(bytes / 20 < FEW_KILOBYTES, `${bytes / 20} bytes for each increment`);
+  usage.assertAllCounted();
+});
+
+test("a write with no time for a second round trip risks no patch", () => {
+  const usage = new Usage(100);
+  usage.lose(({ kind }) => kind === "sync-shared");
+  usage.isolate("ap");
+  succeeded(usage.write("n4", usage.increment({ id: undefined })));
+  usage.run(300);
+  usage.network.heal();
+  usage.run(1000);
+  // The replicas in ap are 140 ms away, and their record is not the one that this increment changes.
+  succeeded(usage.write("n1", usage.increment({ level: "ALL", id: undefined, timeoutMs: 260 })));
+  usage.assertAllCounted();
+});
+
 test("a replica that has neither base is sent the whole state, and counts only then", () => {
   const usage = new Usage(100);
   usage.crash("n2");
