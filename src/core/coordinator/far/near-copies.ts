@@ -22,8 +22,9 @@ export interface Conditional {
 
 type OnAnyReply = (reply: Reply | undefined) => void;
 
-/** A near replica that stalls delays the far ones by this time at most. */
+/** A near replica that stalls delays the far ones by this time at most, and by this share of their timeout. */
 const NEAR_WAIT_MS_MAX = 25;
+const NEAR_WAIT_SHARE_MAX = 0.1;
 const WRONG_LAYOUT: Refused = { kind: "refused", reason: "wrong-layout" };
 
 export function hasFarReplicas({ groups }: Plan): boolean {
@@ -78,16 +79,17 @@ export class NearCopies {
       else cancel = this.askFar(to, timeLeftMs(untilMs, clock.nowMs()), onReply);
     };
     // The near replicas may be asked after this one, in the same turn.
-    if (waiting.push(ask) === 1) later(() => this.beginWait());
+    if (waiting.push(ask) === 1) later(() => this.beginWait(timeoutMs));
     return () => {
       isCancelled = true;
       cancel?.();
     };
   }
 
-  private beginWait(): void {
+  private beginWait(timeoutMs: number): void {
+    const waitMs = Math.min(NEAR_WAIT_MS_MAX, NEAR_WAIT_SHARE_MAX * timeoutMs);
     if (this.waiting === undefined || this.nearCalls === 0) this.endWait();
-    else this.cancelWait = this.deps.clock.after(NEAR_WAIT_MS_MAX, () => this.endWait());
+    else this.cancelWait = this.deps.clock.after(waitMs, () => this.endWait());
   }
 
   private endWait(): void {

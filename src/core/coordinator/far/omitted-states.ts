@@ -23,8 +23,9 @@ type JournalPage = Extract<MessageOf<"journal-reply">, { status: "read" }>;
 type IndexPage = Extract<MessageOf<"find-reply">, { status: "ok" }>;
 type OnAnyReply = (reply: Reply | undefined) => void;
 
-/** How long the near replicas may take. */
-const NEAR_PATIENCE_MS = 100;
+/** How long the near replicas may take, and which share of the time that is left. */
+const NEAR_PATIENCE_MS_MAX = 100;
+const NEAR_PATIENCE_SHARE_MAX = 0.125;
 /**
  * A state that no near replica has costs a second round trip, and a feed waits for a quarter of its timeout. So states are
  * left out only if the timeout spans so many round trips.
@@ -65,18 +66,22 @@ export function withOmittedStates(deps: OmittedStatesDeps): RpcCall {
     const untilMs = clock.nowMs() + timeoutMs;
     const done = onReply as OnAnyReply;
     return call(to, question, timeoutMs, (reply) => {
-      if (reply?.kind === "find-reply" && reply.status === "ok") restoreHits(deps, reply, done);
+      if (reply?.kind === "find-reply" && reply.status === "ok") restoreHits(deps, untilMs, reply, done);
       else if (reply?.kind === "journal-reply" && reply.status === "read") restoreItems(deps, to, untilMs, reply, done);
       else done(reply);
     });
   };
 }
 
+function patienceMsOf({ clock }: OmittedStatesDeps, untilMs: number): number {
+  return Math.min(NEAR_PATIENCE_MS_MAX, NEAR_PATIENCE_SHARE_MAX * timeLeftMs(untilMs, clock.nowMs()));
+}
+
 /** A hit may stay without its state, because the query then reads the record. */
-function restoreHits(deps: OmittedStatesDeps, page: IndexPage, done: OnAnyReply): void {
+function restoreHits(deps: OmittedStatesDeps, untilMs: number, page: IndexPage, done: OnAnyReply): void {
   const { omitted } = page;
   if (omitted === undefined) return done(page);
-  findNearStates(deps, omitted, NEAR_PATIENCE_MS, (states) => {
+  findNearStates(deps, omitted, patienceMsOf(deps, untilMs), (states) => {
     const byIndex = new Map(omitted.map(({ index }, at) => [index, states[at]]));
     done({
       ...page,
@@ -95,7 +100,7 @@ function restoreItems(
 ): void {
   const { omitted } = page;
   if (omitted === undefined) return done(page);
-  findNearStates(deps, omitted, NEAR_PATIENCE_MS, (states) => {
+  findNearStates(deps, omitted, patienceMsOf(deps, untilMs), (states) => {
     const { call } = new MessageBatcher({ ...deps, onFull: () => {} });
     const presentOf = ([at, named]: [number, OmittedState], onFound: (present?: RecordResponse) => void): void => {
       const state = states[at];

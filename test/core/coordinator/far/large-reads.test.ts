@@ -148,6 +148,23 @@ test("a near replica that stalls delays the far ones only briefly", () => {
   assert.ok(tookMs < 200, `the get took ${tookMs} ms`);
 });
 
+test("a near replica that stalls does not use up a short timeout", () => {
+  const cluster = new ThreeRegions({
+    nodes: 6,
+    partitions: 1,
+    replication: { us: 1, eu: 1, ap: 1 },
+    distanceMs: { us: { eu: 1, ap: 1 }, eu: { ap: 1 } },
+    buckets: BUCKETS,
+  });
+  cluster.change("n1", "users", "ada", putOp(OLD), { level: "ALL" });
+  const [replica, at] = cluster.replicasOf("users", "ada").includes("n1") ? ["n1", "n4"] : ["n4", "n1"];
+  for (let count = 0; count < 50; count++) cluster.valueAt(at, "users", "ada");
+  cluster.network.pause(replica);
+  succeeded(cluster.read(at, { ...QUORUM, bucket: "users", key: utf8("ada"), timeoutMs: 24 }));
+  const query = { index: "byTown", query: { equal: ["Oslo"] }, isReverse: false, after: undefined, itemsMax: 10 };
+  succeeded(cluster.find(at, { ...QUORUM, bucket: "users", ...query, timeoutMs: 90 }));
+});
+
 test("beside a member of the previous release, no read has a field that it lacks", () => {
   const cluster = new ThreeRegions({ partitions: 4, buckets: BUCKETS, isUpgraded: (node) => node !== "n9" });
   const reads = Object.values(readsAt(cluster, "n1", fill(cluster)));
