@@ -92,7 +92,7 @@ export class AgreedCells {
         reply(response);
       },
       untilMs: clock.nowMs() + request.timeoutMs,
-      isSent: request.isRepeated,
+      isSent: request.isRepeated && request.op !== undefined,
     };
     const queue = this.queues.get(name);
     if (queue !== undefined) queue.push(waiting);

@@ -116,6 +116,23 @@ test("writers of one agreed key in all regions all succeed, although their nodes
   assert.deepEqual(new Set(outcomes), new Set(["ok"]));
 });
 
+test("a node that cannot reach the far proposer of a key is not referred to it for ever", () => {
+  const cluster = new ThreeRegions({ nodes: 8, replication: { us: 2, eu: 1 } });
+  const replicas = cluster.replicasOf("accounts", "hot");
+  const proposer = cluster.nodesIn("eu").find((node) => replicas.includes(node)) as string;
+  const neighbour = cluster.nodesIn("us").find((node) => !replicas.includes(node)) as string;
+  cluster.network.partition([[neighbour], [proposer]]);
+  cluster.run(8000);
+
+  const keepWriting = (): void =>
+    cluster.member(proposer).write(cluster.requestOf("accounts", "hot", putOp("1")), () => {
+      cluster.clock.after(400, keepWriting);
+    });
+  keepWriting();
+  cluster.run(2000);
+  cluster.change(neighbour, "accounts", "hot", putOp("2"));
+});
+
 test("a region without replicas sends its reads and updates to the nearest one that has some", () => {
   const cluster = new ThreeRegions({ replication: { eu: 3, ap: 3 } });
   const increment = { kind: "add", by: 1, expiry: undefined } as const;
