@@ -139,7 +139,7 @@ const OVERLOAD: Metrics = {
     outcome: "found, reset, failed",
   }),
   murmur_conditional_reads_total: counter(
-    "Responses of replicas to reads of a cached collection whose digest they were sent.",
+    "Responses of replicas to reads of a large state whose digest they were sent.",
     { outcome: "same, changed" },
   ),
   murmur_reads_cached_total: counter("Reads of hot keys that were answered from the cache."),
