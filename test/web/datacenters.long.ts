@@ -105,7 +105,10 @@ test("calls, a lock, a feed, a watch and a subscription follow the client away f
   await untilRead("before");
   await cluster.kill("eu1");
   await worksIn("us1", "away");
-  // The readers that have read in eu wait for it, so that no key goes back.
+  // The readers that have read in eu wait for it, so that no key goes back. New ones do not.
+  const patient = { signal: AbortSignal.timeout(PATIENCE_MS), onError: () => {} };
+  for await (const { value } of carts.watch("watched", patient)) if (value === "away") break;
+  for await (const { kind } of carts.changes({ ...patient, after: "start" })) if (kind === "put") break;
   await untilStatus("ap1", /^The datacenter eu \(eu1\) is down, or cut off from us and ap:/);
   await cluster.start("eu1");
   await worksIn("eu1", "back");

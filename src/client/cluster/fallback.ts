@@ -49,6 +49,8 @@ interface Silence {
 export class Fallback {
   /** The datacenter in use. */
   current: string;
+  /** How often `current` has changed. */
+  moves = 0;
   readonly followers: TransientSet<Follower> = new TransientSet();
   private silence: Silence | undefined;
   private isTimerSet = false;
@@ -168,6 +170,7 @@ export class Fallback {
   private moveTo(found: Endpoint, hasFailed: boolean): void {
     if (this.addresses.isDestroyed || !this.order.includes(found.datacenter as string)) return;
     this.current = found.datacenter as string;
+    this.moves++;
     this.silence = undefined;
     found.markUp();
     this.addresses.chooseAgain();

@@ -7,9 +7,11 @@ import type { BatchResponse, ChangeResponse } from "../../api/responses.js";
 import { type ErrorFacts, errorOf } from "../errors.js";
 import { askAny, learnNow } from "../requests/cluster-call.js";
 import type { ClientDeps } from "../shared.js";
+import type { Consistency } from "../types/options.js";
 import type { Sort } from "./backlog.js";
 import { askForPage, isInListing, throughOutages } from "./pages.js";
 import type { WatchOptions } from "./types.js";
+import type { Following } from "./watches.js";
 
 /** The state of a key or cell. `type` is that of its value, if that is a counter, set or map. */
 export type State = ChangeResponse & { readonly type?: string | undefined };
@@ -45,11 +47,15 @@ export class WatchReads {
   }
 
   /** The states of these cells in their order, batch by batch. */
-  async *states(sorts: readonly Sort[], merge: WatchOptions["merge"]): AsyncGenerator<State[], void, undefined> {
+  async *states(
+    sorts: readonly Sort[],
+    merge: WatchOptions["merge"],
+    level: Following["level"],
+  ): AsyncGenerator<State[], void, undefined> {
     let count = BATCH_CELLS_MAX;
     for (let first = 0; first < sorts.length;) {
       const some = sorts.slice(first, first + Math.min(count, this.shared.nodeLimits.batchItems));
-      const states = await this.patiently(() => this.readFirst(some, merge));
+      const states = await this.patiently(() => this.readFirst(some, merge, level()));
       yield states;
       first += states.length;
       count = Math.min(BATCH_CELLS_MAX, states.length === some.length ? 2 * count : Math.max(1, states.length));
@@ -57,10 +63,11 @@ export class WatchReads {
   }
 
   /** The same states, but those with siblings are read again, so that the bucket's merge function can make one value. */
-  async merged(states: readonly State[]): Promise<State[]> {
+  async merged(states: readonly State[], level: Following["level"]): Promise<State[]> {
     const bySort = new Map(states.map((state) => [state.sort, state]));
     const sorts = states.filter(({ siblings }) => siblings !== undefined).map(({ sort }) => sort);
-    for await (const some of this.states(sorts, undefined)) for (const state of some) bySort.set(state.sort, state);
+    for await (const some of this.states(sorts, undefined, level))
+      for (const state of some) bySort.set(state.sort, state);
     return [...bySort.values()];
   }
 
@@ -69,9 +76,8 @@ export class WatchReads {
    * first cell fails, or if the node finds the batch too large. The caller then asks for fewer cells, until it asks for
    * only one, whose failure is thrown. Even one cell is read by a batch, because a GET does not tell when it expires.
    */
-  private async readFirst(sorts: readonly Sort[], merge: WatchOptions["merge"]): Promise<State[]> {
+  private async readFirst(sorts: readonly Sort[], merge: WatchOptions["merge"], r: Consistency): Promise<State[]> {
     const { shared, bucket, key, options } = this;
-    const r = shared.watches.levelOf(bucket);
     const batch = { reads: sorts.map((sort) => ({ bucket, key, sort })), r, merge, details: true };
     const body = (timeoutMs: number) => JSON.stringify({ ...batch, timeoutMs });
     const call = {

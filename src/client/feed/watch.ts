@@ -72,7 +72,9 @@ class KeyWatch implements Watch {
   async *run<Value>(): AsyncGenerator<WatchedChange<Value>, void, undefined> {
     const { shared, bucket } = this;
     this.isOfRow = this.options.sort === undefined && (await this.reads.hasCells());
-    const following = shared.watches.add(bucket, this, () => new SharedReader(shared, bucket));
+    // A reader from before a move may wait for its earlier datacenter, of which a new watch has seen nothing.
+    const group = `${bucket}/${shared.knownNodes.fallback?.moves ?? 0}`;
+    const following = shared.watches.add(group, this, () => new SharedReader(shared, bucket));
     try {
       const yielded = new YieldedStates();
       for (;;) {
@@ -126,18 +128,18 @@ class KeyWatch implements Watch {
   /** A value that a merge function has made does not tell when its siblings expire. So these are read first. */
   private async *statesFor(
     { isAll, clears, sorts }: Work,
-    { nodesNowMs }: Following,
+    { nodesNowMs, level }: Following,
   ): AsyncGenerator<State, void, undefined> {
     const { reads, options } = this;
     yield* clears;
     const pages =
-      isAll && this.isOfRow ? reads.listing() : reads.states(isAll ? [asText(options.sort)] : sorts, "never");
+      isAll && this.isOfRow ? reads.listing() : reads.states(isAll ? [asText(options.sort)] : sorts, "never", level);
     for await (const states of pages) {
       for (const state of states) {
         this.backlog.onRead(state, nodesNowMs());
         if (!this.isOfRow) this.lastRead = fingerprintOf(state);
       }
-      yield* options.merge === "never" ? states : await reads.merged(states);
+      yield* options.merge === "never" ? states : await reads.merged(states, level);
     }
   }
 }

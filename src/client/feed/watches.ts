@@ -26,38 +26,36 @@ export interface Watch {
 export interface Following {
   /** The time of the nodes, by which values expire, in milliseconds since 1970. The client's own clock may be wrong. */
   nodesNowMs(): number;
+  /** The level at which the feed reads its keys, and so must the watch. */
+  level(): Consistency;
   leave(): void;
 }
 
 /** Follows the feed of a bucket while it has watches: see shared-reader.ts. */
 export interface FeedReader extends Pick<Following, "nodesNowMs"> {
   readonly isOver: boolean;
-  /** The level at which the feed reads its keys, and so must the watches. */
   readonly level: Consistency;
   add(watch: Watch): void;
   remove(watch: Watch): void;
   run(): Promise<void>;
 }
 
-/** The shared readers of a client, by bucket. */
+/** The shared readers of a client. */
 export class Watches {
   readonly slots = new ReadSlots();
   private readonly readers = new Map<string, FeedReader>();
 
-  levelOf(bucket: string): Consistency {
-    return this.readers.get(bucket)?.level ?? "QUORUM";
-  }
-
-  add(bucket: string, watch: Watch, newReader: () => FeedReader): Following {
+  /** Watches with the same `group` share a reader. */
+  add(group: string, watch: Watch, newReader: () => FeedReader): Following {
     const { signal } = watch.options;
     if (signal?.aborted) throw signal.reason;
-    const known = this.readers.get(bucket);
+    const known = this.readers.get(group);
     const reader = known === undefined || known.isOver ? newReader() : known;
-    this.readers.set(bucket, reader);
+    this.readers.set(group, reader);
     const leave = () => {
       signal?.removeEventListener("abort", onAbort);
       reader.remove(watch);
-      if (reader.isOver && this.readers.get(bucket) === reader) this.readers.delete(bucket);
+      if (reader.isOver && this.readers.get(group) === reader) this.readers.delete(group);
     };
     const onAbort = () => {
       watch.fail(signal?.reason);
@@ -66,7 +64,7 @@ export class Watches {
     listenForAbort(signal, onAbort);
     reader.add(watch);
     if (reader !== known) void reader.run();
-    return { leave, nodesNowMs: () => reader.nodesNowMs() };
+    return { leave, nodesNowMs: () => reader.nodesNowMs(), level: () => reader.level };
   }
 }
 
