@@ -251,7 +251,7 @@ test("the tables have each option and each call of the client", () => {
   );
   const methods = Object.getOwnPropertyNames(Object.getPrototypeOf(db.bucket("b")));
   const inner =
-    "constructor lockKeys putIfVersion putValue change read readerOf asOneCall write learnFirst start remember rethrow edit readAs".split(
+    "constructor lockKeys putIfVersion putValue change read readerOf asOneCall write learnFirst start send sendAtKnownLevel remember rethrow edit readAs".split(
       " ",
     );
   // A query of an index refuses every option that it does not take: see indexes.test.ts.
