@@ -5,7 +5,7 @@
  * For each far peer there is a time up to which it has all of this node's records, and each sync that leaves nothing out
  * advances that time. A peer that had the same digest as this node stays up to date while that digest does not change.
  *
- * So the lag is an upper bound, which is a few seconds while writes go on. The times are stored, so that a restart does
+ * So the lag is an upper bound, which reaches about half a minute while writes go on. The times are stored, so that a restart does
  * not hide a lag. An older copy of them only makes it seem larger.
  *
  *     u32 peers, and for each: text id, u53 time in milliseconds since 1970, u8 length, digest
@@ -51,7 +51,12 @@ interface Sharing {
   readonly topology: Topology;
   readonly partitionsByPeer: ReadonlyMap<NodeId, PartitionSet>;
   /** Each distinct set of replicas that a partition of this node has in another datacenter. */
-  readonly groups: readonly (readonly NodeId[])[];
+  readonly groups: readonly Group[];
+}
+
+interface Group {
+  readonly placement: number;
+  readonly replicas: readonly NodeId[];
 }
 
 type LagDeps = Pick<SyncDeps, "clock" | "storage" | "limits" | "ring" | "merkle" | "isAlive">;
@@ -101,17 +106,18 @@ export class DatacenterLag {
 
   /**
    * A datacenter has a write when all its replicas that are up have it, and at least a majority. So one dead node does not
-   * make its datacenter lag, as it fails no read there.
+   * make its datacenter lag, as it fails no read there. Only the given placements count.
    */
-  lags(): LagOfDatacenter[] {
+  lags(placements: ReadonlySet<number>): LagOfDatacenter[] {
     const { ring, isAlive } = this.deps;
     const lags = this.look();
     const lagOf = (peer: NodeId) => lags.get(peer) ?? 0;
     const worst = new Map<string, number>();
-    for (const group of this.sharing.groups) {
-      const datacenter = ring.datacenterOf(group[0] as NodeId);
-      const ofMajority = group.map(lagOf).sort((a, b) => a - b)[Math.floor(group.length / 2)] as number;
-      worst.set(datacenter, Math.max(worst.get(datacenter) ?? 0, ofMajority, ...group.filter(isAlive).map(lagOf)));
+    for (const { placement, replicas } of this.sharing.groups) {
+      if (!placements.has(placement)) continue;
+      const datacenter = ring.datacenterOf(replicas[0] as NodeId);
+      const ofMajority = replicas.map(lagOf).sort((a, b) => a - b)[Math.floor(replicas.length / 2)] as number;
+      worst.set(datacenter, Math.max(worst.get(datacenter) ?? 0, ofMajority, ...replicas.filter(isAlive).map(lagOf)));
     }
     return [...worst].map(([datacenter, lagMs]) => ({ datacenter, lagMs: Math.ceil(lagMs) }));
   }
@@ -152,15 +158,17 @@ export class DatacenterLag {
 function sharingIn(ring: Ring): Sharing {
   const own = ring.datacenterOf(ring.self);
   const partitionsByPeer = new Map<NodeId, PartitionSet>();
-  const groups = new Map<string, readonly NodeId[]>();
+  const groups = new Map<string, Group>();
   for (const { id } of ring.members) {
     const datacenter = ring.datacenterOf(id);
     const shared = datacenter === own ? undefined : usualPartitions(ring, id);
     if (shared === undefined || shared.all.length === 0) continue;
     partitionsByPeer.set(id, shared);
     for (const [placement, partition] of shared.all) {
-      const group = ring.readReplicasOf(placement, partition).filter((node) => ring.datacenterOf(node) === datacenter);
-      if (group[0] === id) groups.set(group.toSorted().join(), group);
+      const replicas = ring
+        .readReplicasOf(placement, partition)
+        .filter((node) => ring.datacenterOf(node) === datacenter);
+      if (replicas[0] === id) groups.set(`${placement} ${replicas.toSorted()}`, { placement, replicas });
     }
   }
   return { topology: ring.topology, partitionsByPeer, groups: [...groups.values()] };

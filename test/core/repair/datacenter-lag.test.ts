@@ -18,7 +18,7 @@ const [US, EU, AP] = [0, 3, 6].map((first) => [1, 2, 3].map((at) => `n${first + 
 const NO_HINTS = { hintRowsMax: 0 };
 const STEP_MS = 100;
 
-function started(seed: string, limits: Partial<Limits> = {}): SimCluster {
+function started(seed: string, limits: Partial<Limits> = {}, buckets = {}): SimCluster {
   const cluster = new SimCluster({
     seed,
     nodes: 9,
@@ -26,6 +26,7 @@ function started(seed: string, limits: Partial<Limits> = {}): SimCluster {
     place: (index) => ({ datacenter: DATACENTERS[Math.floor(index / 3)] as string, rack: `r${index % 3}` }),
     distanceMs: { us: { eu: 35, ap: 70 }, eu: { ap: 110 } },
     types: ["counter"],
+    buckets,
     limits,
   });
   cluster.startAll(8000);
@@ -144,7 +145,7 @@ test("a counter that is never at rest has the other side's increments when the l
 });
 
 test("one dead replica does not make its datacenter lag, but two do", () => {
-  const cluster = started("dead");
+  const cluster = started("dead", {}, { global: { isAgreed: true, replication: { us: 1, eu: 1, ap: 1 } } });
   const lagAfterCrashOf = (id: string) => {
     cluster.crash(id);
     cluster.run(10_000);
