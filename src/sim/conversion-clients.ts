@@ -2,6 +2,7 @@
  * An operator who converts a declared bucket to agreed writes again and again, and its clients. A drop makes the bucket
  * plain again. Plain writes have any level, and agreed ones often have a condition.
  */
+import { datacentersNeeding } from "../core/cluster-log/conversion.js";
 import type { Command } from "../core/cluster-log/state.js";
 import type { Level } from "../core/config/limits.js";
 import type { ReadRequest, WriteOutcome, WriteRequest } from "../core/coordinator/requests.js";
@@ -23,6 +24,9 @@ import { failureText } from "./trace.js";
 const KEYS = Array.from({ length: 12 }, (_, index) => `k${index}`);
 const PLAIN_LEVELS: readonly Level[] = ["ANY", "ONE", "ONE", "QUORUM", "ALL"];
 const CONVERT_CHANCE = 0.04;
+/** The chances that a conversion tries to do without the members that are down, and without one that runs. */
+const PARTIAL_CHANCE = 0.7;
+const OVERLOOK_CHANCE = 0.5;
 const DROP_CHANCE = 0.01;
 const LAST_TIMEOUT_MS = 10_000;
 
@@ -31,6 +35,8 @@ class KeyHistory {
   /** The highest stamps of an acknowledged plain write, and of an agreed write or read. */
   plain: Stamp | undefined;
   agreed: Stamp | undefined;
+  /** The same for the plain writes that a majority has, which alone are kept if the conversion leaves members out. */
+  plainAtMajority: Stamp | undefined;
   /** Whether a delete was sent, whose tombstone may be collected by now. */
   hasDelete = false;
   /** The first plain value that an agreed read has found. */
@@ -45,6 +51,7 @@ interface Target {
   readonly node: NodeId;
   readonly request: ReadRequest;
   readonly isAgreed: boolean;
+  readonly hasLeftOutMembers: boolean;
   readonly history: KeyHistory;
 }
 
@@ -98,10 +105,13 @@ export class ConversionClients {
 
   private targetAt(node: NodeId, key: string): Target {
     const { config, ring } = this.host.cluster.member(node);
-    const name = `${key} of ${storedNameOf(ring.topology.drops, CONVERTED_BUCKET)}`;
+    const stored = storedNameOf(ring.topology.drops, CONVERTED_BUCKET);
+    const name = `${key} of ${stored}`;
     const history = this.histories.getOrInsertComputed(name, () => new KeyHistory());
     const request = { ...requestFor(key), bucket: CONVERTED_BUCKET, checkedAtVersion: ring.topologyVersion };
-    return { name, node, request, history, isAgreed: config.buckets.get(CONVERTED_BUCKET)?.isAgreed === true };
+    const isAgreed = config.buckets.get(CONVERTED_BUCKET)?.isAgreed === true;
+    const hasLeftOutMembers = ring.topology.partialSwitches?.has(stored) === true;
+    return { name, node, request, history, isAgreed, hasLeftOutMembers };
   }
 
   private order({ node, isAgreed }: Target): void {
@@ -112,11 +122,26 @@ export class ConversionClients {
     const settings = member.config.buckets.get(CONVERTED_BUCKET) ?? bucket.settings;
     // Some drops meet a running conversion.
     const drops = isAgreed || (state.topology.conversion !== undefined && happens(this.host.random, 0.05));
+    const { placement } = bucket;
+    const absent = drops ? undefined : this.drawAbsent(node, placement);
     const command: Command = drops
       ? member.dropCommand(CONVERTED_BUCKET)
-      : { kind: "convert", to: "prepare", name: CONVERTED_BUCKET, bucket: { settings, placement: bucket.placement } };
-    this.host.say(`OPERATOR ${command.kind} ${CONVERTED_BUCKET} at ${node}`);
+      : { kind: "convert", to: "prepare", name: CONVERTED_BUCKET, bucket: { settings, placement }, ...absent };
+    const without = absent === undefined ? "" : ` without ${absent.absent.join(", ")}`;
+    this.host.say(`OPERATOR ${command.kind} ${CONVERTED_BUCKET} at ${node}${without}`);
     member.clusterLog?.propose(command, state.revision, "operator", () => {});
+  }
+
+  /** A member that runs stands for one that was cut off when the operator asked, and is back at once. */
+  private drawAbsent(at: NodeId, placement: number): { absent: NodeId[] } | undefined {
+    const { cluster, random } = this.host;
+    const { ring, clusterVersion } = cluster.member(at);
+    if (!clusterVersion.has(13) || !happens(random, PARTIAL_CHANCE)) return undefined;
+    const members = ring.topology.old.members.map(({ id }) => id);
+    const overlooked = happens(random, OVERLOOK_CHANCE) ? pick(random, members) : undefined;
+    const absent = members.filter((id) => id === overlooked || !cluster.runs(id));
+    const isPossible = absent.length > 0 && datacentersNeeding(absent, ring.topology.old, placement).length === 0;
+    return isPossible ? { absent } : undefined;
   }
 
   private write(target: Target, options: Partial<WriteRequest>, onWritten?: () => void): void {
@@ -134,6 +159,8 @@ export class ConversionClients {
       const stamp = lastStampOf(outcome.context);
       if (isAgreed) history.agreed = later(history.agreed, stamp);
       else history.plain = later(history.plain, stamp);
+      if (options.level === "QUORUM" || options.level === "ALL")
+        history.plainAtMajority = later(history.plainAtMajority, stamp);
       const hasCrossed = !isAgreed && cluster.runs(node) && this.isAgreedNow(target);
       this.check("conversionCrossing", !hasCrossed, `a plain write of ${target.name} was made after the switch`);
       onWritten?.();
@@ -163,8 +190,9 @@ export class ConversionClients {
   }
 
   /** Returns the function that checks the result of a read which begins now. */
-  private checkerOfRead({ name, history }: Target): (view: View) => void {
-    const { plain, agreed } = history;
+  private checkerOfRead({ name, history, hasLeftOutMembers }: Target): (view: View) => void {
+    const { agreed } = history;
+    const plain = hasLeftOutMembers ? history.plainAtMajority : history.plain;
     return (view) => {
       const value = textIn(view);
       const version = lastStampOf(view.context);

@@ -108,6 +108,20 @@ test("all calls work from us, and leave no key or value there, although a replic
   await run("log-level", "info", "us1");
 });
 
+test("a bucket that writes at LOCAL_QUORUM is converted beside the dead node, which serves it afterwards", async () => {
+  const db = clientIn("eu");
+  await patiently(() => db.createBucket("logins"));
+  await patiently(() => db.bucket("logins").put("ada", 1));
+  await patiently(() => run("bucket", "set", "logins", "--writes", "agreed", "--yes"));
+  assert.match(await run("log"), /logins: its conversion to agreed writes begins without eu2/);
+  assert.equal(await patiently(() => db.bucket("logins").create("ada", 2)), false);
+
+  await cluster.start();
+  const atReturned = new MurmurClient({ nodes: [cluster.node("eu2").url], onlyGivenNodes: true });
+  clients.push(atReturned);
+  assert.equal((await patiently(() => atReturned.bucket("logins").get("ada"))).value, 1);
+});
+
 test("a datacenter that is added later gets buckets, by a command and by the cluster file", async () => {
   await cluster.start();
   await cluster.add({ id: "sa1", datacenter: "sa" });

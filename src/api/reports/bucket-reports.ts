@@ -46,6 +46,7 @@ export const CONVERSION = report("BucketConversion", {
     .describe("How far the bucket is on its way to agreed writes. Its writes are paused in drain and settle."),
   waiting: z.array(z.string()).describe("The nodes that the phase waits for, each in a sentence."),
   refusal: text("Why a plain bucket cannot be converted now.").optional(),
+  absent: z.array(z.string()).describe("The members that the conversion does without, or would now.").optional(),
 });
 
 export type ChangedBucket = TypeOf<typeof CHANGED_BUCKET>;

@@ -28,6 +28,10 @@ export async function convertBucket(
   if (before.refusal !== undefined) throw new CommandFailure(EXIT.failure, before.refusal);
   if (before.phase === "plain") {
     say(consequencesFor(name));
+    if (before.absent !== undefined) {
+      const absent = before.absent.join(", ");
+      say(`It goes on without ${absent}. A write that no other node has goes to the shelf there, and does not count.`);
+    }
     if (!options.yes) await confirm(`Make the writes of ${name} agreed, for good?`, "changed");
   }
 

@@ -8,10 +8,14 @@
  *   switch    The bucket is agreed. Its records stay as they are (core/crdt/agreement/converted.ts).
  *
  * The leader abandons a conversion that cannot finish, and plain writes go on.
+ *
+ * A conversion may name *absent* members, if the others are a majority of each partition's replicas in each datacenter.
+ * Those are not awaited, and are kept apart until they have given up what only they have (core/node/quarantine.ts).
  */
 import { asConverted } from "../config/converted-buckets.js";
 import type { NodeId } from "../ports.js";
-import { publicNameOf, storedNameOf } from "../ring/generations.js";
+import { isDropped, publicNameOf, storedNameOf } from "../ring/generations.js";
+import type { Layout } from "../ring/layout.js";
 import type { Conversion, Topology } from "../ring/topology.js";
 import type { Awaited, ProgressReports } from "./next-command.js";
 import type { ClusterState, LoggedBucket } from "./state.js";
@@ -21,6 +25,8 @@ export type ConvertCommand = { readonly kind: "convert"; readonly name: string }
       readonly to: "prepare" | "switch";
       /** The plain bucket as a node serves it. This counts unless a command has created the bucket. */
       readonly bucket: Pick<LoggedBucket, "settings" | "placement">;
+      /** For `prepare`: see `Conversion.absent`. */
+      readonly absent?: readonly NodeId[];
     }
   | { readonly to: "drain" | "settle" }
   | { readonly to: "abandon"; readonly reason: string }
@@ -39,9 +45,9 @@ export function effectOfConvert(state: ClusterState, command: ConvertCommand): P
     case "prepare": {
       const { stores, drops } = topology;
       const bucket = storedNameOf(drops, command.name);
-      return {
-        topology: { ...topology, step, conversion: { ...command.bucket, bucket, phase: "prepare", step, stores } },
-      };
+      const { absent } = command;
+      const begun = { ...command.bucket, bucket, phase: "prepare", step, stores, ...(absent && { absent }) } as const;
+      return { topology: { ...topology, step, conversion: begun } };
     }
     case "drain":
     case "settle":
@@ -64,11 +70,35 @@ function switched(
   const { settings, placement } = logged !== undefined && !logged.isFromFile ? logged : served;
   const agreed = { settings: asConverted(settings), placement, overrides: logged?.overrides };
   const isOfOtherBucket = conversion !== undefined && publicNameOf(conversion.bucket) !== name;
+  // Nodes take requests from the topology versions beside their own. One that takes the bucket for plain must be refused.
+  const next: Topology = { ...topology, step: topology.step + 2, hasHadConversions: true };
   return {
     buckets: new Map(buckets).set(name, agreed),
-    // Nodes take requests from the topology versions beside their own. One that takes the bucket for plain must be refused.
-    topology: { ...topology, step: topology.step + 2, hasHadConversions: true, ...(isOfOtherBucket && { conversion }) },
+    topology: isOfOtherBucket ? { ...next, conversion } : withAbsentOf(conversion, next, placement),
   };
+}
+
+function withAbsentOf(conversion: Conversion | undefined, topology: Topology, placement: number): Topology {
+  if (conversion?.absent === undefined) return topology;
+  const { bucket, absent } = conversion;
+  const kept = [...(topology.partialSwitches ?? [])].filter(([stored]) => !isDropped(topology, stored));
+  return { ...topology, partialSwitches: new Map(kept).set(bucket, { step: topology.step, placement, absent }) };
+}
+
+/** The datacenters in which some partition of a placement has no majority of its replicas without these members. */
+export function datacentersNeeding(
+  absent: readonly NodeId[],
+  layout: Pick<Layout, "members" | "owners">,
+  placement: number,
+): string[] {
+  const datacenterOf = new Map(layout.members.map(({ id, datacenter }) => [id, datacenter]));
+  const needing = new Set<string>();
+  for (const replicas of layout.owners[placement] ?? []) {
+    for (const [datacenter, local] of Map.groupBy(replicas, (node) => datacenterOf.get(node) as string)) {
+      if (2 * local.filter((node) => absent.includes(node)).length >= local.length) needing.add(datacenter);
+    }
+  }
+  return [...needing].sort();
 }
 
 /** Why a command does not fit the state, as a sentence for the operator; undefined if it fits. */
@@ -110,12 +140,13 @@ export function nextConvertCommand(
 }
 
 /** What makes the nodes' reports worthless, so that no wait helps. */
-function obstacleTo({ bucket, stores }: Conversion, topology: Topology, reports: ProgressReports): string | undefined {
+function obstacleTo(conversion: Conversion, topology: Topology, reports: ProgressReports): string | undefined {
+  const { bucket, stores, absent = [] } = conversion;
   if (bucket !== storedNameOf(topology.drops, publicNameOf(bucket))) return "the bucket was dropped";
   if (isMoving(topology)) return "a change of the layout has begun";
   // The former store may have had a write that only some of the other replicas have pulled.
   const isRenewed = (node: NodeId) => (reports.get(node)?.voterId ?? topology.stores[node]) !== stores[node];
-  const renewed = topology.old.members.find(({ id }) => isRenewed(id));
+  const renewed = topology.old.members.find(({ id }) => !absent.includes(id) && isRenewed(id));
   return renewed && `${renewed.id} has a new store`;
 }
 
@@ -123,6 +154,7 @@ function obstacleTo({ bucket, stores }: Conversion, topology: Topology, reports:
 export function awaitedByConversion({ conversion, old }: Topology, reports: ProgressReports): Awaited[] {
   if (conversion === undefined) return [];
   const nodes = new Set([...old.members.map(({ id }) => id), ...reports.keys()]);
+  for (const node of conversion.absent ?? []) nodes.delete(node);
   return [...nodes].sort().flatMap((node) => {
     const report = reports.get(node);
     if (report === undefined) return { node, why: SILENT };

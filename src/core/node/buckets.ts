@@ -99,6 +99,8 @@ interface BucketsDeps extends DisputeDeps {
   readonly notes: () => ReadonlyMap<string, StoredBucket>;
   /** Whether all records under a stored name are being moved to the shelf. */
   readonly isRetiring: (bucket: string) => boolean;
+  /** Whether a conversion keeps this node's records under a stored name out of use: see quarantine.ts. */
+  readonly isClosed: (bucket: string) => boolean;
   /** Whether a creation relies on this node's storing nothing under a stored name: see cluster-log/reservations.ts. */
   readonly isReserved: (bucket: string) => boolean;
   /** Whether this store has had a state of the cluster log with a drop. */
@@ -169,6 +171,8 @@ function doubtAbout(deps: BucketsDeps, bucket: string): string | undefined {
   const { live, ring, config, logged } = deps;
   const name = publicNameOf(bucket);
   if (deps.isRetiring(bucket)) return `${ring.self} is moving records of the bucket ${name} to its shelf`;
+  if (deps.isClosed(bucket))
+    return `${ring.self} has missed the conversion of the bucket ${name}, and has yet to catch up: ask another node`;
   if (live?.definitions.lostSwitches.has(name))
     return `the bucket ${name} has become agreed at ${ring.self}, which waits until the cluster log has that again`;
   const entry = logged(name);

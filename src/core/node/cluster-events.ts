@@ -22,6 +22,8 @@ export function onTopology(
   { incarnation, local, background, agreement, indexes, feeds }: NodeDeps,
   previous: Topology,
 ): void {
+  // This may close a bucket, which the other parts must not use from now on.
+  background.missedConversions.follow();
   local.merkle.addPlacements();
   background.schedule.follow();
   feeds.journals.follow();

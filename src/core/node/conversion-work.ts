@@ -97,7 +97,7 @@ export class ConversionWork {
     // The writes of the phase `prepare` never end, and need not.
     const hasWrites = work.conversion.phase !== "prepare" && deps.conversionGate.running > 0;
     if (this.hasOlderRequests || hasWrites) return "has requests to finish";
-    work.hasDeliveredHints ||= deps.local.hints.hasBucket(bucket) === false;
+    work.hasDeliveredHints ||= deps.local.hints.hasBucket(bucket, work.conversion.absent) === false;
     if (!work.hasDeliveredHints) return "has hints to deliver";
     const peers = this.unpulled(work);
     return peers.length === 0 ? undefined : `has yet to sync with ${peers.join(", ")}`;
@@ -106,7 +106,9 @@ export class ConversionWork {
   private unpulled({ conversion, pulled }: Work): NodeId[] {
     const { ring, deps } = this.node;
     if (conversion.phase === "drain") return [];
-    const peers = ring.members.flatMap(({ id }) => (id !== ring.self && ring.sharedWith(id).all.length > 0 ? id : []));
+    if (conversion.absent?.includes(ring.self)) return [];
+    const present = ring.members.map(({ id }) => id).filter((id) => !conversion.absent?.includes(id));
+    const peers = present.filter((id) => id !== ring.self && ring.sharedWith(id).all.length > 0);
     return peers.filter((peer) => pulled.get(peer) !== deps.background.incarnationsWith(peer));
   }
 

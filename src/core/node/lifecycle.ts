@@ -64,6 +64,7 @@ function servicesOf(
     afterTrees(local.directory),
     afterTrees(local.shelf),
     afterTrees(background.bucketPurge),
+    afterTrees(background.missedConversions),
     afterTrees(agreement.closedBuckets),
     afterTrees(agreement.join),
     afterTrees(agreement.upkeep),

@@ -11,7 +11,7 @@ import { isBarred } from "../membership/shared-settings.js";
 import type { NodeId } from "../ports.js";
 import { hasNote, noteOf } from "../replica/store-notes.js";
 import type { Ring } from "../ring/ring.js";
-import type { Progress } from "../ring/topology.js";
+import { hasPartialConversions, type Progress } from "../ring/topology.js";
 import type { Turn } from "../turn.js";
 import type { LiveConfig } from "./live-config.js";
 import type { NodeOptions } from "./node-options.js";
@@ -71,7 +71,10 @@ export function openLog(node: LoggedNode, options: NodeOptions): ClusterLog {
       const commands = wanted.values().map((replication) => placementCommand(state, replication));
       return commands.find((command) => typeof command !== "string");
     },
-    writesBeside: ({ topology }) => (topology.addedAt === undefined ? [] : deps.clusterVersion.writesForNewData(13)),
+    writesBeside: ({ topology }) => {
+      const isNew = topology.addedAt !== undefined || hasPartialConversions(topology);
+      return isNew ? deps.clusterVersion.writesForNewData(13) : [];
+    },
     holdings: (buckets) => new Map(buckets.map((bucket) => [bucket, holdingOf(bucket)])),
     hasHints: (bucket) => deps.local.hints.hasBucket(bucket),
   });

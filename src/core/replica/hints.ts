@@ -152,8 +152,9 @@ export class HintStore {
   }
 
   /** Whether any hint is of the bucket with this stored name; undefined while the hints are still being loaded. */
-  hasBucket(bucket: string): boolean | undefined {
-    if (this.walk().some(({ storageKey }) => bucketIn(storageKey) === bucket)) return true;
+  hasBucket(bucket: string, ignoredTargets: readonly NodeId[] = []): boolean | undefined {
+    const counted = this.walk().filter(({ target }) => !ignoredTargets.includes(target));
+    if (counted.some(({ storageKey }) => bucketIn(storageKey) === bucket)) return true;
     return this.isLoaded ? false : undefined;
   }
 

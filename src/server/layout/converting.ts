@@ -5,11 +5,14 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { HOW_TO_MOVE } from "../../api/not-agreed.js";
 import { Problem } from "../../api/problem.js";
-import { type ConvertCommand, PHASE_MS_MAX } from "../../core/cluster-log/conversion.js";
+import { type ConvertCommand, datacentersNeeding, PHASE_MS_MAX } from "../../core/cluster-log/conversion.js";
 import { type ClusterState, commandRefusal, positionOf } from "../../core/cluster-log/state.js";
 import { REDIS_BUCKET } from "../../core/config/cluster.js";
 import { whyNotConvertible } from "../../core/config/converted-buckets.js";
+import type { NodeId } from "../../core/ports.js";
+import { PREVIOUS_RELEASE } from "../../core/previous-release.js";
 import { publicNameOf } from "../../core/ring/generations.js";
+import { ALL_WRITES, overlappingLevel } from "../../core/ring/overlap.js";
 import type { Edge } from "../edge/edge.js";
 import { mayExist } from "./bucket-keys.js";
 import type { ClusterView } from "./cluster-view.js";
@@ -41,17 +44,40 @@ export function conversionOf(edge: Edge, view: ClusterView, name: string): Conve
   // A bucket that only writes have made goes on following the cluster's hedging.
   const settings = base === edge.config.defaults ? { ...base, inherits: ["hedge"] as const } : base;
   const command = { kind: "convert", to: "prepare", name, bucket: { settings, placement } } as const;
-  return obstacleTo(view, command) ?? command;
+  const absent = view.state.topology.old.members.flatMap(({ id }) => (view.reports.has(id) ? [] : id));
+  const need = absent.length === 0 ? undefined : whyNeeded(absent, { edge, view, name, placement });
+  if (need !== undefined) return new Problem("unavailable", need);
+  const refusal = commandRefusal(view.state, command);
+  if (refusal !== undefined) return conflict(refusal);
+  return absent.length === 0 ? command : { ...command, absent };
 }
 
-function obstacleTo({ state, reports }: ClusterView, command: ConvertCommand): Problem | undefined {
-  const silent = state.topology.old.members.flatMap(({ id }) => (reports.has(id) ? [] : id));
-  if (silent.length > 0) {
-    const cause = `a conversion needs all members, because each may have the only copy of a write`;
-    return new Problem("unavailable", `${cause}: start ${silent.join(", ")}`);
+interface PlainBucket {
+  readonly edge: Edge;
+  readonly view: ClusterView;
+  readonly name: string;
+  readonly placement: number;
+}
+
+/** Why a conversion cannot do without these members, with the remedy; undefined if it can. */
+function whyNeeded(absent: readonly NodeId[], { edge, view, name, placement }: PlainBucket): string | undefined {
+  const layout = view.state.topology.old;
+  const served = edge.bucket(name);
+  const { replication } = layout.placements[placement] ?? served;
+  const writes = { replication, level: served.consistency.write, isAgreed: false };
+  if (overlappingLevel(writes, layout.members, ALL_WRITES) !== "EACH_QUORUM")
+    return `a conversion needs all members, because each may have the only copy of a write: start ${absent.join(", ")}`;
+
+  const datacenters = datacentersNeeding(absent, layout, placement);
+  if (datacenters.length > 0) {
+    const there = layout.members.filter(
+      ({ id, datacenter }) => absent.includes(id) && datacenters.includes(datacenter),
+    );
+    const cause = `the conversion of ${name} needs a majority of its replicas in each datacenter`;
+    return `${cause}, and has none in ${datacenters.join(", ")}: start ${there.map(({ id }) => id).join(", ")}`;
   }
-  const refusal = commandRefusal(state, command);
-  return refusal === undefined ? undefined : conflict(refusal);
+  if (edge.node.clusterVersion.has(13)) return undefined;
+  return `a conversion needs all members while one runs ${PREVIOUS_RELEASE}: start ${absent.join(", ")}`;
 }
 
 function isConverting({ topology: { conversion } }: ClusterState, name: string): boolean {

@@ -37,7 +37,7 @@ export class ConvertingCluster extends SimCluster {
       if (kept.length > 0) depart(from, to, kept);
     };
     this.startAll();
-    this.runUntil(() => this.members.every((id) => clusterLogOf(this, id).voters.length === 3));
+    this.runUntil(() => this.members.every((id) => clusterLogOf(this, id).voters.length >= 3));
   }
 
   get running(): NodeId[] {
@@ -62,8 +62,8 @@ export class ConvertingCluster extends SimCluster {
     return { kind: "convert", to: "prepare", name: USERS, bucket };
   }
 
-  begin(): void {
-    assert.deepEqual(propose(this, "n1", this.command), { kind: "done" });
+  begin(absent?: readonly NodeId[]): void {
+    assert.deepEqual(propose(this, "n1", { ...this.command, ...(absent && { absent }) }), { kind: "done" });
   }
 
   /** Runs until all nodes are in this phase, and fails if that does not happen. */

@@ -104,6 +104,7 @@ export class NodeView {
       logged: (name) => state?.buckets.get(name),
       notes: () => noted,
       isRetiring: () => false,
+      isClosed: () => false,
       isReserved: () => false,
       isAlive: (node) => peers[Number(node[1]) - 2]?.isAlive ?? true,
       hasHadDrops: () => false,

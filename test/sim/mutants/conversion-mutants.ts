@@ -5,6 +5,9 @@ const COMMANDS = "core/cluster-log/conversion.js";
 const GATE = "core/node/conversion-gate.js";
 const WORK = "core/node/conversion-work.js";
 const LATTICE = "core/crdt/agreement/converted.js";
+const QUARANTINE = "core/node/quarantine.js";
+const MISSED = "core/repair/buckets/missed-conversions.js";
+const OF_PARTIAL = "core/cluster-log/partial-conversion.test";
 const OF_LATTICE = "core/crdt/agreement/converted.test";
 
 function mutant(
@@ -126,5 +129,26 @@ export const CONVERSION_MUTANTS: readonly DirectedMutant[] = [
     "a query hides a plain value of a converted bucket by its coordinator's clock",
     ["core/indexes/index-pages.js", "isAgreed ? { ...request, nowMs: 0 } : request", "request"],
     "has found expired after the switch",
+  ),
+  mutant(
+    "with-lone-writes",
+    "a member that was left out keeps the writes that only it has",
+    [MISSED, "if (!isAhead(doubt, theirs))", "if (true)"],
+    "beside a dead member",
+    OF_PARTIAL,
+  ),
+  mutant(
+    "open-before-comparing",
+    "a member that was left out serves and syncs its records before it has compared them",
+    [QUARANTINE, "if (partialSwitches === undefined)", "if (true)"],
+    "until it has compared",
+    OF_PARTIAL,
+  ),
+  mutant(
+    "in-touch-with-the-absent",
+    "a member that is left out syncs with the others during the conversion",
+    [QUARANTINE, "conversion !== undefined && isApart", "false"],
+    "returns in the phase settle",
+    OF_PARTIAL,
   ),
 ];
