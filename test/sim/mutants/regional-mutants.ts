@@ -56,7 +56,7 @@ export const REGIONAL_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "placement-without-format",
     defect: "a store with an added placement keeps the format that the previous release opens",
-    edits: [{ file: "core/node/log-wiring.js", find: "topology.addedAt === undefined", replace: "true" }],
+    edits: [{ file: "core/node/log-wiring.js", find: "topology.addedAt !== undefined", replace: "false" }],
     killedBy: [PLACEMENTS, "the new format"],
   },
   {
