@@ -186,6 +186,6 @@ test("a level is met in each datacenter of both layouts, and as far as the other
   };
   assert.equal(otherLayoutGroups("EACH_QUORUM", "a1 a2 a3", "a1 a2 a4 b1 b2 b3"), "2 of a1,a2,a4 + 2 of b1,b2,b3");
   assert.equal(otherLayoutGroups("LOCAL_QUORUM", "a1 a2 a3", "a1 a2 a4 b1 b2 b3"), "2 of a1,a2,a4");
-  assert.equal(otherLayoutGroups("LOCAL_QUORUM", "a1 a2 b1 b2", "b1 b2"), "1 of b1,b2");
+  assert.equal(otherLayoutGroups("LOCAL_QUORUM", "a1 a2 b1 b2", "b1 b2"), "2 of b1,b2");
   assert.equal(otherLayoutGroups("THREE", "a1 a2 a3", "a1 a2"), "2 of a1,a2");
 });
