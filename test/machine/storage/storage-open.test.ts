@@ -127,9 +127,9 @@ describe("opening a data directory", () => {
     const dir = join(root, "format");
     await close(open(dir));
     const database = new Database(join(dir, "store.db"));
-    database.pragma("user_version = 10");
+    database.pragma("user_version = 11");
     database.close();
-    refuses(dir, /has format 10, this version reads up to 9: start the version/);
+    refuses(dir, /has format 11, this version reads up to 10: start the version/);
   });
 
   test("a damaged lock file is not reported as a damaged store", () => {

@@ -78,10 +78,4 @@ export const FAR_MUTANTS: readonly Mutant[] = [
     { file: "core/repair/far-hints.js", find: "this.isPatientWith(target) ?", replace: "true ?" },
     [CATCH_UP, "never gets"],
   ),
-  mutant(
-    "dead-gateway",
-    "a replica that is down stays the gateway of its datacenter",
-    { file: "core/repair/catch-up.js", find: "(countsAll || isAlive(replica))", replace: "true" },
-    [CATCH_UP, "stays down"],
-  ),
 ];

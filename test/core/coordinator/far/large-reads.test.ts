@@ -133,7 +133,8 @@ test("a feed delivers a large write that only one far replica has", () => {
   const { next } = pageAt(cluster, "n1", undefined);
   const heal = cluster.lose(({ kind }) => kind === "merge" || kind === "relay");
   cluster.change("n3", "fed", "ada", putOp(NEW), { level: "ONE" });
-  cluster.run(300);
+  // Until its timeout, the coordinator sends the write again past a relay that does not respond.
+  cluster.run(3000);
   heal();
   assert.deepEqual(pageAt(cluster, "n1", next).values, [NEW]);
 });
