@@ -81,6 +81,7 @@ const ALONE = [
   "cluster/narrow-link",
   "cluster/torture",
   "cluster/upgrade/",
+  "walkthroughs",
 ];
 
 /** Windows has no groups of processes. There, the children of Node.js end with it unless they are detached. */
