@@ -77,7 +77,8 @@ class Reader {
     // The command names itself by this variable in its hints, and npx sets it.
     const env = { ...inherited, MURMUR_CONFIG: this.runningFile ?? this.cluster?.file, npm_lifecycle_event: "npx" };
     const script = commands.replaceAll("npx murmur", `node "${MAIN_FILE}"`);
-    const options = { cwd: this.folder, env, timeout: COMMAND_MS_MAX };
+    // A program may start a cluster of its own, and then work with it.
+    const options = { cwd: this.folder, env, timeout: 2 * COMMAND_MS_MAX };
     const { stdout } = await promisify(execFile)("sh", ["-ec", `exec 2>&1\n${script}`], options).catch((error) =>
       assert.fail(`${commands}\nhas failed:\n${error.stdout}`),
     );
