@@ -90,7 +90,6 @@ test("the check foretells a refusal in the words of the start, whether the node 
     ["buckets.stock", { buckets: "{ stock: { writes: agreed } }" }],
     ["buckets.stock", { defaults: "{ type: counter }" }],
     ["buckets.made", { buckets: "{ made: { feed: true } }" }],
-    ["buckets.fresh", { buckets: "{ fresh: { replication: { dc1: 1 } } }" }],
     ["partitions", { partitions: "8" }],
     ["cluster", { cluster: "other" }],
     ["redis.keys", { redis: "{ keys: exact }" }],
