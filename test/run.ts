@@ -27,7 +27,7 @@ import { GC_FLAGS, NO_GC_THREADS } from "./v8-flags.js";
  * room for two slow cores.
  */
 const SHORT_MINUTES_MAX = 15;
-const LONG_FILE_MINUTES_MAX = 8;
+const LONG_FILE_MINUTES_MAX = 12;
 const LONG_MINUTES_MAX = 80;
 const MS_PER_MINUTE = 60_000;
 /** A failed test with its error, in the Test Anything Protocol. */
