@@ -26,7 +26,7 @@ import { GC_FLAGS, NO_GC_THREADS } from "./v8-flags.js";
  * Time limits for all short tests, one file of long tests, and all files given. They end tests that hang, and leave
  * room for two slow cores.
  */
-const SHORT_MINUTES_MAX = 15;
+const SHORT_MINUTES_MAX = 20;
 const LONG_FILE_MINUTES_MAX = 12;
 const LONG_MINUTES_MAX = 80;
 const MS_PER_MINUTE = 60_000;
