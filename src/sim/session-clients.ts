@@ -153,7 +153,7 @@ export class SessionClients {
     const isAtQuorum = session.isLocal && asked === "LOCAL_QUORUM";
     const isOfOverflow = isAtQuorum && needsQuorum(inSession);
     const datacenter = cluster.member(node).ring.datacenterOf(node);
-    const level = isOfOverflow ? levelOfMajorities([...seenKeys.majorities.namesFor(true), datacenter]) : asked;
+    const level = isOfOverflow ? levelOfMajorities([...seenKeys.majorities.namesFor(undefined), datacenter]) : asked;
     const name = `call ${++this.calls} of ${session.name} on ${bucket} ${number} at ${node} ${level}`;
     const onResponse: SessionRequest["onResponse"] = (check, response, whyWrong, learnt) => {
       say(`${name}: ${check}${response.isReset ? ", reset" : ""}`);
@@ -166,7 +166,8 @@ export class SessionClients {
       // A token has only what the calls before it have seen.
       if (session.seenKeys !== seenKeys) return;
       inSession.onResponse(seenText(response.seen ?? ALL_REPLICAS), isAtQuorum && inSession.isOnQuorum);
-      if (isAtQuorum) seenKeys.majorities.add([{ name: datacenter, isOfLocalBuckets: true }], seenKeys.untilMs);
+      if (isAtQuorum)
+        seenKeys.majorities.add([{ name: datacenter, isOfLocalBuckets: true, division: 1 }], seenKeys.untilMs);
       knowledge.set(key, joinKnowledge(mayBeCollected ? NO_KNOWLEDGE : (knowledge.get(key) ?? NO_KNOWLEDGE), learnt));
     };
     const request = {

@@ -153,7 +153,7 @@ test("tokens keep to their lengths with all their filters", () => {
     const { length } = keys.token();
     assert.ok(length > 0.9 * lengthMax && length <= lengthMax, `${kind}: ${length}`);
     for (const letter of "abcdefgh") {
-      keys.majorities.add([{ name: letter.repeat(30), isOfLocalBuckets: true }], keys.untilMs);
+      keys.majorities.add([{ name: letter.repeat(30), isOfLocalBuckets: true, division: 1 }], keys.untilMs);
       assert.ok(keys.token().length <= lengthMax, `${kind}, up to the datacenter ${letter}`);
     }
   }
@@ -195,8 +195,11 @@ test("a token names the majorities of its datacenters until they are forgotten, 
     keys.majorities.add(majorities, keys.untilMs);
     return keys.token();
   };
-  const namesIn = (token: string) => [true, false].map((isLocal) => open(token).majorities.namesFor(isLocal).join());
-  const local = (name: string) => [{ name, isOfLocalBuckets: true }];
+  const namesIn = (token: string) =>
+    [true, false].map((isOfLocalBuckets) =>
+      [...new Set(open(token).majorities.namesFor({ isOfLocalBuckets, division: 1 }))].join(),
+    );
+  const local = (name: string) => [{ name, isOfLocalBuckets: true, division: 1 }];
 
   const usual = writtenIn(USUAL_MAJORITIES);
   assert.deepEqual([Buffer.from(usual, "base64url")[0], namesIn(usual)], [2, ["*", "*"]]);
@@ -208,5 +211,5 @@ test("a token names the majorities of its datacenters until they are forgotten, 
   assert.deepEqual(namesIn(moved), ["eu", ""]);
 
   const everywhere = writtenIn([..."abcdefghi"].flatMap((letter) => local(letter.repeat(64))));
-  assert.equal(levelOfMajorities(open(everywhere).majorities.namesFor(true)), "EACH_QUORUM");
+  assert.equal(levelOfMajorities(open(everywhere).majorities.namesFor(undefined)), "EACH_QUORUM");
 });

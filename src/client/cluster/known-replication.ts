@@ -3,6 +3,8 @@
  */
 
 import { type BucketWrites, spansDatacenters, writesLocally } from "../../core/ring/overlap.js";
+import { utf8, wordAt } from "../../util/bytes.js";
+import { hash128 } from "../../util/hash.js";
 import type { ClusterFacts, NodeFacts } from "./ring-view.js";
 import { writesOf } from "./safe-levels.js";
 
@@ -15,6 +17,7 @@ export class KnownReplication {
   readonly takesMajorities: boolean;
   private readonly buckets: ReadonlyMap<string, BucketWrites>;
   private readonly defaults: BucketWrites;
+  private knownDivision: number | undefined;
 
   /** The facts of a check have not been validated. */
   constructor({ nodes = [], buckets = [], defaults, clusterVersion = 0 }: Partial<ClusterFacts>) {
@@ -25,6 +28,21 @@ export class KnownReplication {
     this.defaults = writesOf(defaults ?? {});
     const all = this.hasSeveralDatacenters ? [this.defaults, ...this.buckets.values()] : [];
     this.hasLocalWrites = all.some((writes) => writesLocally(writes, this.members));
+  }
+
+  /**
+   * A hash of which plain buckets in several datacenters write locally, and never 0. A new bucket changes it only if it
+   * is such a bucket, and differs from the defaults in that.
+   */
+  get division(): number {
+    if (this.knownDivision !== undefined) return this.knownDivision;
+    const isLocal = (writes: BucketWrites) => writesLocally(writes, this.members);
+    const areDefaultsLocal = isLocal(this.defaults);
+    const exceptions = [...this.buckets].flatMap(([bucket, writes]) =>
+      !writes.isAgreed && this.spansDatacenters(bucket) && isLocal(writes) !== areDefaultsLocal ? bucket : [],
+    );
+    this.knownDivision = wordAt(hash128(0, utf8([areDefaultsLocal, ...exceptions.sort()].join())), 0) || 1;
+    return this.knownDivision;
   }
 
   writesOf(bucket: string): BucketWrites {

@@ -4,10 +4,18 @@
 
 import { ALL_DATACENTERS, levelOfMajorities } from "../../core/ring/majorities.js";
 import { countOf, datacentersOf, isLocalLevel, overlappingLevel, writesLocally } from "../../core/ring/overlap.js";
+import type { KnownReplication } from "../cluster/known-replication.js";
 import type { KnownNodes } from "../cluster/nodes.js";
 import type { Consistency } from "../types/options.js";
 import { isLocalQuorum, isQuorum } from "./levels.js";
-import { ANY_MAJORITY, inAllBuckets, type Majority, USUAL_MAJORITIES, type UsedMajorities } from "./used-majorities.js";
+import {
+  ANY_MAJORITY,
+  inAllBuckets,
+  type KindOfBuckets,
+  type Majority,
+  USUAL_MAJORITIES,
+  type UsedMajorities,
+} from "./used-majorities.js";
 
 export class BucketQuorums {
   constructor(
@@ -47,7 +55,7 @@ export class BucketQuorums {
     const { replication } = this.knownNodes.localLevels;
     if (replication !== undefined && !this.hasSeveralQuorums) return "QUORUM";
 
-    const used = this.used.namesFor(replication && this.isLocalBucket);
+    const used = this.used.namesFor(replication && this.kindIn(replication));
     const own = isGlobal ? ALL_DATACENTERS : this.ownMajority;
     if (used.length === 0) return own === ALL_DATACENTERS ? "QUORUM" : "LOCAL_QUORUM";
     if (used.every((name) => name === ALL_DATACENTERS)) return "QUORUM";
@@ -63,7 +71,11 @@ export class BucketQuorums {
     const name = this.hasSeveralQuorums ? this.majorityAt(level, datacenter) : ALL_DATACENTERS;
     // Such a token has a format that the clients of earlier releases open too.
     if (name === ALL_DATACENTERS && !replication.hasLocalWrites) return USUAL_MAJORITIES;
-    return [{ name, isOfLocalBuckets: this.isLocalBucket }];
+    return [{ name, ...this.kindIn(replication) }];
+  }
+
+  private kindIn({ division }: KnownReplication): KindOfBuckets {
+    return { isOfLocalBuckets: this.isLocalBucket, division };
   }
 
   private majorityAt(level: Consistency | undefined, datacenter: string | undefined): string {

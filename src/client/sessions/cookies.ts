@@ -38,7 +38,8 @@ export class CookieOfWrites {
     // Browsers count whole seconds.
     const maxAgeMs = 1000 * Math.ceil(this.ttlMs / 1000);
     const { untilMs } = keys;
-    const majorities = this.majorities.live.map((majority) => ({ ...majority, untilMs }));
+    // This cookie may replace one from another division of the buckets, which only the whole session knows.
+    const majorities = this.majorities.live.map((own) => ({ ...(keys.majorities.entryOf(own) ?? own), untilMs }));
     const suffix = suffixOf(majorities);
     if (writtenGroups.size > 1)
       return { name: `murmur-all${suffix}`, value: keys.tokenOfAnyWrites(majorities), maxAgeMs };

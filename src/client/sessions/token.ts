@@ -6,7 +6,7 @@
  *     quorum filters  count u8, then for each: until varint | is full u8 | bits, unless it is full
  *     keys            for each, the newest first: hash u53 | until varint | length varint | what was seen
  *     group token     format u8, which is 3 | until varint | group u8 | majorities, unless usual | checksum u32
- *     majorities      count u8, then for each: until varint | is of local buckets u8 | name
+ *     majorities      count u8, then for each: until varint | is of local buckets u8 | division u32 | name
  *
  * A group token is short for a quorum filter with the bits of all keys in one group. Cookies have such tokens.
  * What is on a quorum is on a majority of all replicas, unless the token names its majorities (used-majorities.ts).
@@ -64,7 +64,7 @@ const CARRIED_BYTES = 6;
 /** The hash of a carrier is its bytes plus this. */
 const CARRIER_BASE = 2 ** (8 * CARRIED_BYTES);
 const MARKER_BYTES = 10;
-/** The majorities take their room from the keys. This is enough for eight names of 14 characters. */
+/** The majorities take their room from the keys. This is enough for eight names of 10 characters. */
 const MAJORITIES_BYTES_MAX = 192;
 /** Keys fall into so many groups by their hashes. The number divides that of a filter's bits, and is part of format 3. */
 const GROUPS = 32;
@@ -143,8 +143,8 @@ export function encodeGroupToken(group: number, untilMs: number, majorities: rea
 function bytesOf(majorities: readonly UsedMajority[]): Uint8Array {
   if (areUsual(majorities)) return NO_BYTES;
   const writer = new Writer().u8(majorities.length);
-  for (const { untilMs, isOfLocalBuckets, name } of majorities)
-    writer.varint(untilMs).u8(Number(isOfLocalBuckets)).text(name);
+  for (const { untilMs, isOfLocalBuckets, division, name } of majorities)
+    writer.varint(untilMs).u8(Number(isOfLocalBuckets)).u32(division).text(name);
   const bytes = writer.finish();
   return bytes.length <= MAJORITIES_BYTES_MAX ? bytes : bytesOf(inAnyMajority(majorities));
 }
@@ -217,6 +217,7 @@ function readMajorities(reader: Reader): UsedMajority[] | undefined {
   return Array.from({ length }, () => ({
     untilMs: reader.varint(),
     isOfLocalBuckets: reader.u8() === 1,
+    division: reader.u32(),
     name: reader.text(),
   }));
 }

@@ -3,29 +3,37 @@
  * (core/ring/majorities.ts). A read that asks them all finds it, in whichever datacenter the session is by then.
  *
  * They are kept apart for the buckets that write at a local level and for all others. Otherwise one write of a bucket
- * at QUORUM would make the session's local buckets depend on other datacenters too.
+ * at QUORUM would make the session's local buckets depend on other datacenters too. A bucket changes its kind with its
+ * level, so a majority is left out of a read only if the buckets are still divided as they were when it was used.
  */
 
 import { ALL_DATACENTERS } from "../../core/ring/majorities.js";
 
-export interface Majority {
+export interface KindOfBuckets {
+  readonly isOfLocalBuckets: boolean;
+  /** See `KnownReplication.division`. It is `NO_DIVISION` for what was used under several. */
+  readonly division: number;
+}
+
+export interface Majority extends KindOfBuckets {
   /** A datacenter, `ALL_DATACENTERS` or `ANY_MAJORITY`. */
   readonly name: string;
-  readonly isOfLocalBuckets: boolean;
 }
 
 export interface UsedMajority extends Majority {
   /** When it is forgotten, in milliseconds since 1970. */
   untilMs: number;
+  division: number;
 }
 
 /** Stands for a majority that is not known, or for more than a token has room for. It is the name of no datacenter. */
 export const ANY_MAJORITY = "";
 export const MAJORITIES_MAX = 8;
+const NO_DIVISION = 0;
 
 /** A majority for buckets of both kinds. */
 export function inAllBuckets(name: string): Majority[] {
-  return [true, false].map((isOfLocalBuckets) => ({ name, isOfLocalBuckets }));
+  return [true, false].map((isOfLocalBuckets) => ({ name, isOfLocalBuckets, division: NO_DIVISION }));
 }
 
 /** What stands for these majorities if there is no room to name them. */
@@ -48,13 +56,24 @@ export class UsedMajorities {
   constructor(private readonly wallMs: () => number) {}
 
   add(majorities: readonly Majority[], untilMs: number): void {
-    for (const { name, isOfLocalBuckets } of majorities) {
-      const known = this.all.find((each) => each.name === name && each.isOfLocalBuckets === isOfLocalBuckets);
-      if (known === undefined) this.all.push({ name, isOfLocalBuckets, untilMs });
-      else known.untilMs = Math.max(known.untilMs, untilMs);
+    for (const majority of majorities) {
+      const known = this.entryOf(majority);
+      if (known === undefined) {
+        this.all.push({ ...majority, untilMs });
+        continue;
+      }
+
+      if (known.division !== majority.division)
+        known.division = known.untilMs > this.wallMs() ? NO_DIVISION : majority.division;
+      known.untilMs = Math.max(known.untilMs, untilMs);
     }
     if (this.all.length <= MAJORITIES_MAX || this.live.length <= MAJORITIES_MAX) return;
     this.all = inAnyMajority(this.all);
+  }
+
+  /** What is remembered under the name and the kind of this majority. */
+  entryOf({ name, isOfLocalBuckets }: Majority): UsedMajority | undefined {
+    return this.all.find((each) => each.name === name && each.isOfLocalBuckets === isOfLocalBuckets);
   }
 
   /** Keeps them all for as long as a key that may be on any of them. */
@@ -69,9 +88,9 @@ export class UsedMajorities {
   }
 
   /** The names of those for one kind of buckets, or for both if the kind is not known. */
-  namesFor(isLocalBucket: boolean | undefined): string[] {
-    return this.live.flatMap(({ name, isOfLocalBuckets }) =>
-      isOfLocalBuckets === (isLocalBucket ?? isOfLocalBuckets) ? name : [],
-    );
+  namesFor(kind: KindOfBuckets | undefined): string[] {
+    const isOfOtherKind = ({ division, isOfLocalBuckets }: Majority) =>
+      division === kind?.division && isOfLocalBuckets !== kind.isOfLocalBuckets;
+    return this.live.flatMap((majority) => (isOfOtherKind(majority) ? [] : majority.name));
   }
 }
