@@ -11,10 +11,12 @@ import { storedLayout } from "../core/cluster-log/first-layout.js";
 import { readStateRecord, type StateRecord } from "../core/cluster-log/records.js";
 import { type ClusterState, isLater, positionOf } from "../core/cluster-log/state.js";
 import { isBarred } from "../core/membership/shared-settings.js";
-import type { NodeId } from "../core/ports.js";
+import type { NodeId, Storage } from "../core/ports.js";
+import { hasRejoined } from "../core/repair/buckets/missed-conversions.js";
 import { hasNote, newestDataAmong } from "../core/replica/store-notes.js";
+import { isDropped } from "../core/ring/generations.js";
 import { type Layout, replicasIn } from "../core/ring/layout.js";
-import { FIRST_TOPOLOGY_VERSION, layoutForReads } from "../core/ring/topology.js";
+import { FIRST_TOPOLOGY_VERSION, layoutForReads, type PartialSwitch } from "../core/ring/topology.js";
 import { USUAL_FORMAT } from "../machine/storage/format.js";
 import { withBackup } from "./backup-entries.js";
 
@@ -27,6 +29,8 @@ export interface Part {
   /** The layout by which the node served reads, or undefined if it had none. */
   readonly layout: Layout | undefined;
   readonly hasHadTransactions: boolean;
+  /** The conversions without some members whose results the node had, by the stored names of their buckets. */
+  readonly passedSwitches: ReadonlyMap<string, PartialSwitch>;
   /** The storage format that its records need. */
   readonly format: number;
 }
@@ -45,8 +49,22 @@ export function readPart(node: NodeId, time: string, files: readonly string[]): 
     const layout = record === undefined ? storedLayout(storage) : layoutForReads(record.state.topology);
     const format = newestDataAmong((note) => hasNote(storage, note))?.format ?? USUAL_FORMAT;
     const notes = { hasHadTransactions: hasNote(storage, "transactions"), format };
-    return { node, time, record, layout: layout === "damaged" ? undefined : layout, ...notes };
+    const passedSwitches = new Map(partialSwitchesIn(record).filter((each) => hasPassed(node, storage, each)));
+    return { node, time, record, layout: layout === "damaged" ? undefined : layout, passedSwitches, ...notes };
   });
+}
+
+type SwitchOfBucket = readonly [bucket: string, PartialSwitch];
+
+/** The conversions of living buckets that did without some members. */
+export function partialSwitchesIn(record: StateRecord | undefined): SwitchOfBucket[] {
+  if (record === undefined) return [];
+  const { topology } = record.state;
+  return [...(topology.partialSwitches ?? [])].filter(([bucket]) => !isDropped(topology, bucket));
+}
+
+function hasPassed(node: NodeId, storage: Pick<Storage, "durable">, [bucket, partial]: SwitchOfBucket): boolean {
+  return !partial.absent.includes(node) || hasRejoined(storage, bucket, partial);
 }
 
 export function backupFormatOf(parts: readonly Part[]): number {

@@ -48,11 +48,14 @@ export class RestoredStore {
     return statSync(this.dir).dev !== statSync(dirname(this.dir)).dev;
   }
 
-  /** Replaces one of the node's own records in the new file. */
-  put({ key, value }: Write): void {
+  /** Replaces or deletes some entries in the new file. */
+  put(writes: Iterable<Write>): void {
     const to = connect(this.target);
     try {
-      to.transaction(() => new Table(to).put(key, value))();
+      const table = new Table(to);
+      to.transaction(() => {
+        for (const { key, value } of writes) table.put(key, value);
+      })();
     } finally {
       closeLast(to);
     }

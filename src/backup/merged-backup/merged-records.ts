@@ -4,13 +4,16 @@
  *
  * Old records of stale parts count only if the other replicas cannot decide about them: see doubts.ts.
  *
+ * In a bucket that was converted without some members, a plain state counts only if a part from after the switch has it.
+ * A member that missed the conversion may have writes that the others never got: see lone-writes.ts.
+ *
  * Of an agreed cell, the state with the highest ballot counts, even if only one replica has accepted it. A proposer
  * that hears all replicas chooses the same.
  */
 
 import { written } from "../../core/agreement/agreed-rules.js";
 import { type Agreed, agreed } from "../../core/crdt/agreement/agreed.js";
-import { converted } from "../../core/crdt/agreement/converted.js";
+import { converted, isPlainRecord } from "../../core/crdt/agreement/converted.js";
 import type { Lock } from "../../core/crdt/agreement/slot.js";
 import type { Lattice } from "../../core/crdt/lattice.js";
 import { ClearMark } from "../../core/crdt/rows/clear-mark.js";
@@ -126,6 +129,7 @@ export class MergedRecords {
     const { whole, merged } = cover;
     const doubts = new Doubts(this.coverage, cover, this.timeMs);
     const sound = new Set(whole);
+    const judges = cover.ready.filter((part) => part.knowsPlainRecordsOf(span.bucket));
     const noteDamage = (part: OpenPart) => this.damaged.getOrInsertComputed(part, () => new Set()).add(partition);
     const onDamagedRecord = (part: OpenPart) => {
       noteDamage(part);
@@ -147,7 +151,7 @@ export class MergedRecords {
       const certain: State[] = [];
       const doubtful: State[] = [];
       const holders = new Set<OpenPart>();
-      for (const { state: bytes, replicas } of copies) {
+      for (const { state: bytes, replicas } of withoutLoneWrites(copies, span.bucket, judges, sound)) {
         const state = lattice.decode(bytes);
         const stale = replicas.filter((part) => part !== undefined && doubts.isStale(part)) as OpenPart[];
         if (stale.length < replicas.length || !doubts.isOld(lattice.lastStamp(state))) certain.push(state);
@@ -168,8 +172,20 @@ export class MergedRecords {
   }
 }
 
+/** Without a sound judge, the plain states of the other parts may be the last copies, and stay. */
+function withoutLoneWrites(
+  copies: readonly Held[],
+  bucket: string,
+  judges: readonly OpenPart[],
+  sound: ReadonlySet<OpenPart>,
+): readonly Held[] {
+  if (!judges.some((judge) => sound.has(judge))) return copies;
+  const hasPassed = (replica: OpenPart | undefined) => replica?.part.passedSwitches.has(bucket);
+  return copies.filter(({ state, replicas }) => !isPlainRecord(state) || replicas.some(hasPassed));
+}
+
 /** Each record of some ordered sequences, with its different states. */
-function* byStorageKey(sequences: readonly Sequence[]): Generator<MergedRecord<Held[]>> {
+export function* byStorageKey(sequences: readonly Sequence[]): Generator<MergedRecord<Held[]>> {
   const cursors = sequences
     .map(({ rest, replica }) => ({ rest, replica, head: rest.next().value }))
     .filter(({ head }) => head !== undefined);

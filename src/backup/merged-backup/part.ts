@@ -106,6 +106,14 @@ export class OpenPart {
     return hasBit(this.ready[placement] ?? NO_BYTES, partition);
   }
 
+  /**
+   * Whether a bucket was converted without some members, and this part has all plain records that counted at the switch,
+   * in the partitions in which it was ready.
+   */
+  knowsPlainRecordsOf(bucket: string): boolean {
+    return !this.lacksRecords && this.part.passedSwitches.has(bucket);
+  }
+
   /** Whether the store was an old copy, by its own records or by what one of these parts remembers of it. */
   wasCopy(others: readonly OpenPart[]): boolean {
     const { incarnation, readyActor, timeMs } = this;

@@ -64,7 +64,7 @@ function mayShareMoment({ hold }: Backup, node: string): boolean {
 }
 
 /** What a restored node compares with its peers, to find half transactions. */
-export function momentOf(part: Part, backups: readonly Backup[]): Omit<RestoredBackup, "layoutVersion"> {
+export function momentOf(part: Part, backups: readonly Backup[]): Omit<RestoredBackup, "layoutVersion" | "lastSwitch"> {
   const { node, time, hasHadTransactions } = part;
   const backup = backupOfPart(backups, part);
   const stopped = stoppedPeriodIn(backup, node) ?? undefined;

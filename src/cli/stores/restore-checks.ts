@@ -99,10 +99,11 @@ async function notesFor(
 ): Promise<Map<string, RestoredBackup>> {
   const restoresAll = restoredMembers(parts).every((id) => named.nodes.includes(id));
   if (restoresAll || allowInconsistent || (await isAnotherNode("ready", named))) return new Map();
-  const comparesLayouts = !force && absentFrom(parts).length > 0;
+  const hasSeenAll = absentFrom(parts).length === 0;
   const noteOf = (part: Part) => ({
     ...momentOf(part, backups),
-    layoutVersion: comparesLayouts ? part.layout?.version : undefined,
+    layoutVersion: hasSeenAll || force ? undefined : part.layout?.version,
+    lastSwitch: hasSeenAll ? undefined : Math.max(0, ...part.passedSwitches.values().map(({ step }) => step)),
   });
   return new Map(parts.map((part) => [part.node, noteOf(part)]));
 }

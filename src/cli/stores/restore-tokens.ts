@@ -68,7 +68,7 @@ export function keepRevocations(
     const table = withBackup(files, storedTokens);
     const revokedIds = [...new Set([...revoked, ...table.revokedIds])];
     const lines = table.lines.filter((line) => !revoked.has(idOf(line)));
-    if (revokedIds.length > table.revokedIds.length) store.put(tokensRecord({ lines, revokedIds }));
+    if (revokedIds.length > table.revokedIds.length) store.put([tokensRecord({ lines, revokedIds })]);
     return table;
   });
   const { tokensFile } = config.security;

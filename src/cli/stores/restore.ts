@@ -22,6 +22,7 @@ import type { InconsistentOptions } from "./inconsistent.js";
 import { backupsInFolders, foldersAndNodes } from "./named-folders.js";
 import { openPointInTime, type PointInTime } from "./point-in-time.js";
 import { checkBackups, checkPoint, type Flaws, type Named } from "./restore-checks.js";
+import { type ChosenParts, shelveLoneWrites } from "./restore-conversions.js";
 import { type BackupOfNode, checkClusterFile, sourceFor } from "./restore-file.js";
 import { keepRevocations, type RestoredTokens, sayTokens, type TokenSources } from "./restore-tokens.js";
 
@@ -45,6 +46,7 @@ interface Plan {
 interface Choice extends Flaws {
   readonly sources: readonly Pick<Plan, "node" | "time" | "files">[];
   readonly parts: readonly Part[];
+  readonly ofAllNodes: ChosenParts;
   /** How the cluster file differs from the restored time. */
   readonly differences: readonly string[];
 }
@@ -90,7 +92,9 @@ async function choosePoint(dir: string, point: PointInTime, named: Named, option
     return { node, time: "none", files: [] };
   });
   const flaws = await checkPoint(point, members, named, options);
-  return { sources, parts: partsAt(dir, backups, nodes), ...flaws, differences };
+  const ofAllNodes = { dir, backups, parts: partsAt(dir, backups, nodesIn(backups)) };
+  const parts = ofAllNodes.parts.filter(({ node }) => nodes.includes(node));
+  return { sources, parts, ofAllNodes, ...flaws, differences };
 }
 
 async function chooseBackups(
@@ -108,9 +112,9 @@ async function chooseBackups(
   const parts = partsAt(dir, backups, nodes, at);
   // Members that are not restored here may be restored on their own hosts, so their parts count too.
   const others = coversAllMembers(parts) ? [] : nodesIn(backups).filter((id) => !nodes.includes(id));
-  const all = [...parts, ...partsAt(dir, backups, others, at)];
-  const flaws = await checkBackups({ dir, backups, at, parts: all }, named, options);
-  return { sources, parts, ...flaws, differences };
+  const ofAllNodes = { dir, backups, parts: [...parts, ...partsAt(dir, backups, others, at)] };
+  const flaws = await checkBackups({ ...ofAllNodes, at }, named, options);
+  return { sources, parts, ofAllNodes, ...flaws, differences };
 }
 
 /** The newest backup up to `at` of each of these nodes that has one. */
@@ -122,7 +126,7 @@ function backupsOf(nodes: readonly string[], backups: readonly Backup[], at?: st
 }
 
 async function writeStores(
-  { sources, parts, missing, risk, notes, differences }: Choice,
+  { sources, parts, ofAllNodes, missing, risk, notes, differences }: Choice,
   found: TokenSources,
   options: RestoreOptions,
 ): Promise<ExitCode> {
@@ -147,6 +151,7 @@ async function writeStores(
       if (!("error" in result)) return result;
       throw failure(`${plans[index]?.node} cannot be restored, and nothing was changed: ${result.error}`);
     });
+    shelveLoneWrites(plans, ofAllNodes);
     const tokens = keepRevocations(plans, found);
     const fit = { missing, differences, wholeTransactions: risk === undefined };
     const exitCode = finish(plans, copied, tokens, fit, options);

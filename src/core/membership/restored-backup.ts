@@ -21,6 +21,11 @@ export interface RestoredBackup {
   readonly stopped: StoppedPeriod | undefined;
   /** It is left out if the restore has compared the layouts of all members itself, or was forced. */
   readonly layoutVersion: number | undefined;
+  /**
+   * The topology version of the last conversion without some members whose result the backup has, or 0. It is left out if
+   * the restore has seen all backups, and so could shelve what only those members had.
+   */
+  readonly lastSwitch: number | undefined;
 }
 
 /** The field by which a refusal names this difference. */
@@ -40,8 +45,14 @@ export function misfitOf(
 
   if ((ours.hasHadTransactions || theirs.hasHadTransactions) && !areOfOneMoment(ours, theirs))
     return told(({ hold }) => (hold === undefined ? "no hold" : `hold ${hold}`));
-  const versions = new Set([ours, theirs].flatMap(({ layoutVersion }) => layoutVersion ?? []));
-  return versions.size > 1 ? told(({ layoutVersion }) => `layout ${layoutVersion}`) : undefined;
+  if (differ(ours.layoutVersion, theirs.layoutVersion)) return told(({ layoutVersion }) => `layout ${layoutVersion}`);
+  if (!differ(ours.lastSwitch, theirs.lastSwitch)) return undefined;
+  const latest = Math.max(ours.lastSwitch ?? 0, theirs.lastSwitch ?? 0);
+  return told(({ lastSwitch }) => `${lastSwitch === latest ? "with" : "without"} the conversion of a bucket`);
+}
+
+function differ(one: number | undefined, other: number | undefined): boolean {
+  return one !== undefined && other !== undefined && one !== other;
 }
 
 function areOfOneMoment(one: RestoredBackup, other: RestoredBackup): boolean {
@@ -55,7 +66,10 @@ export function haveCommonMoment(periods: readonly StoppedPeriod[]): boolean {
 
 /** Reads the JSON of a file or of a peer. Its strings get into logs, so they must be names. */
 export function restoredBackupIn(parsed: unknown): RestoredBackup | undefined {
-  const { time, hasHadTransactions, hold, stopped, layoutVersion } = Object(parsed) as Record<string, unknown>;
+  const { time, hasHadTransactions, hold, stopped, layoutVersion, lastSwitch } = Object(parsed) as Record<
+    string,
+    unknown
+  >;
   if (!isName(time)) return undefined;
   const { fromMs, toMs } = Object(stopped) as Record<string, unknown>;
   return {
@@ -64,6 +78,7 @@ export function restoredBackupIn(parsed: unknown): RestoredBackup | undefined {
     hold: isName(hold) ? hold : undefined,
     stopped: typeof fromMs === "number" && typeof toMs === "number" ? { fromMs, toMs } : undefined,
     layoutVersion: typeof layoutVersion === "number" ? layoutVersion : undefined,
+    lastSwitch: typeof lastSwitch === "number" ? lastSwitch : undefined,
   };
 }
 

@@ -20,6 +20,8 @@ const CASES: readonly [what: string, one: Fields, other: Fields, fits: boolean][
   ["of a stopped and a running node", stopped(1, 3), { hold: "a" }, false],
   ["with different layouts", { ...PLAIN, layoutVersion: 1 }, { ...PLAIN, layoutVersion: 2 }, false],
   ["whose layouts a restore has compared", { ...PLAIN, layoutVersion: 1 }, PLAIN, true],
+  ["of which one has missed a conversion", { ...PLAIN, lastSwitch: 0 }, { ...PLAIN, lastSwitch: 7 }, false],
+  ["from after the same conversion", { ...PLAIN, lastSwitch: 7 }, { ...PLAIN, lastSwitch: 7 }, true],
 ];
 
 for (const [what, one, other, fits] of CASES) {

@@ -18,7 +18,7 @@ import { decodeRecord, isPlainRecord } from "../../crdt/agreement/converted.js";
 import { compareStamps } from "../../crdt/stamp.js";
 import { blocked, busy, done, type Job, type JobStep, UNTIL_REPAIRED, UNTIL_WRITABLE } from "../../jobs/job.js";
 import type { JobRun } from "../../jobs/runner.js";
-import type { NodeId, Read, StoreEntry } from "../../ports.js";
+import type { NodeId, Read, Storage, StoreEntry } from "../../ports.js";
 import { type BucketWalk, type BucketWalkDeps, walkInSteps } from "../../replica/buckets/bucket-walk.js";
 import { unlessDamaged, unlessUnusable } from "../../replica/damage.js";
 import {
@@ -80,8 +80,7 @@ export class MissedConversions {
 
     for (const [bucket, missed] of topology.partialSwitches ?? []) {
       if (!missed.absent.includes(ring.self) || isDropped(topology, bucket) || this.rejoins.has(bucket)) continue;
-      const note = readOwnRecord(storage, noteKeyOf(bucket));
-      if (note !== undefined && new Reader(note).u32() === missed.step) continue;
+      if (hasRejoined(storage, bucket, missed)) continue;
       const rejoin = new Rejoin(this.deps, bucket, missed, () => this.end(bucket));
       this.rejoins.set(bucket, rejoin);
       if (this.isStarted) rejoin.run.start();
@@ -92,6 +91,11 @@ export class MissedConversions {
     this.deps.jobs.remove((this.rejoins.get(bucket) as Rejoin).run);
     this.rejoins.delete(bucket);
   }
+}
+
+export function hasRejoined(storage: Pick<Storage, "durable">, bucket: string, missed: PartialSwitch): boolean {
+  const note = readOwnRecord(storage, noteKeyOf(bucket));
+  return note !== undefined && new Reader(note).u32() === missed.step;
 }
 
 function noteKeyOf(bucket: string): Uint8Array {
