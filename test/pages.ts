@@ -95,10 +95,10 @@ function limitsTable(names: readonly LimitName[]): string {
 /** The page explains these labels once, above the lists. */
 const SHARED_LABELS = /^(the other node|the job, as in|the consistency level of|the first 50 buckets)/;
 
-/** Explains the metrics that an alert or a panel of Grafana uses, and names the others. */
+/** Explains the metrics that an alert uses or the guide recommends, and names the others. */
 function metricLists(): string {
   const watched =
-    ["monitoring/alerts.yml", "monitoring/grafana.json"]
+    ["monitoring/alerts.yml", "docs/monitoring.md"]
       .map(pageText)
       .join()
       .match(/murmur_\w+/g) ?? [];

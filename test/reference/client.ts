@@ -26,6 +26,8 @@ const RECEIVERS: Readonly<Record<string, string>> = {
 const PLAIN_FORMS: readonly (readonly [RegExp, string])[] = [
   [/, world\?: ClientWorld|\breadonly |, void, undefined/g, ""],
   [/\(string & \{\}\)/g, "string"],
+  // The page says once that times and durations may also be those of Temporal.
+  [/ \| (?:Duration|Instant|ZonedDateTime)\b/g, ""],
   [/\b(?:Declared|NotInferred)<(\w+)[^<>]*>/g, "$1"],
   [/\bBucketOrName<\w+>/g, "string | Bucket"],
   [/\bHasResult<\w+>/g, "boolean | boolean[]"],
@@ -137,8 +139,7 @@ class ClientPage {
     const shown = signature.replace(/: \w+Options\b/, "");
     const table = this.table("option", [...new Map(options.map((option) => [option.name, option])).values()], heading);
     const comment = openingOf(overloads[0]?.comment).replace(/ Leave out `world`.*/, "");
-    const links = this.links(shown.slice(heading.length), heading);
-    return [`### ${heading}`, `\`${shown}\``, `${comment} ${links}`, table];
+    return [`### ${heading}`, ...this.rowOf(shown, comment, heading, shown.slice(heading.length)), table];
   }
 
   private optionsOf(type: string): Member[] {
@@ -187,8 +188,15 @@ class ClientPage {
   }
 
   private fields(members: readonly Member[], heading: string): string {
-    const rows = members.map(({ code }) => this.rowOf(plain(code), "", heading));
-    return `${rows.map(([code]) => code).join(", ")}. ${rows.flatMap(([, links]) => links || []).join(" ")}`;
+    const ofGet = membersOf(this.all, "GetResult").map(({ code }) => plain(code));
+    const shared = members.filter(({ code }) => ofGet.includes(plain(code)));
+    const named = shared.length >= INHERITED_MIN ? shared : [];
+    const rows = members
+      .filter((each) => !named.includes(each))
+      .map(({ code }) => this.rowOf(plain(code), "", heading));
+    const also = named.length === 0 ? [] : `Also ${codeList(named.map(({ name }) => name))} (${linkTo("GetResult")}).`;
+    const sentences = [`${rows.map(([code]) => code).join(", ")}.`, ...rows.flatMap(([, links]) => links || [])];
+    return sentences.concat(also).join(" ");
   }
 
   /** Explains the members that are new on the page, and names the others. */
@@ -229,10 +237,10 @@ class ClientPage {
   }
 
   /** A member with one type of this page links to that type itself. */
-  private rowOf(code: string, meaning: string, heading: string): string[] {
-    const [type, ...more] = this.typesIn(code, heading);
+  private rowOf(code: string, meaning: string, heading: string, typedPart = code): string[] {
+    const [type, ...more] = this.typesIn(typedPart, heading);
     if (type !== undefined && more.length === 0) return [linkTo(type, `\`${code}\``), meaning];
-    return [`\`${code}\``, `${meaning} ${this.links(code, heading)}`.trim()];
+    return [`\`${code}\``, `${meaning} ${this.links(typedPart, heading)}`.trim()];
   }
 
   private typesIn(code: string, heading: string): string[] {

@@ -25,6 +25,9 @@ interface Route extends Operation {
 
 const ROLE_WORDS: Readonly<Record<string, string>> = { anyone: "no token", token: "any" };
 
+/** Applications need no route of these roles, so the page names them and leaves the rest to OpenAPI. */
+const OPERATOR_ROLES = ["metrics", "admin", "backup"];
+
 /** The sections that explain query parameters, each with its path. A later one leaves out what an earlier one says. */
 const SECTIONS: Readonly<Record<string, string>> = {
   keys: "/v1/buckets/{bucket}/keys/{key}",
@@ -35,10 +38,10 @@ const SECTIONS: Readonly<Record<string, string>> = {
 };
 
 /** These headers only make a client faster or more exact, so the page names them and leaves the rest to OpenAPI. */
-const TUNING = /^Murmur-(Late|Urgent|Waited|Attempt|Ttl-From|Call|Round-Trip)$/;
+const TUNING = /^Murmur-(Late|Urgent|Waited|Ttl-From|Call|Round-Trip)$/;
 
 export const HTTP_LISTS: Readonly<Record<string, () => string>> = {
-  routes: () => listOf(routes().map(routeItem)),
+  routes: routeLists,
   ...Object.fromEntries(Object.entries(SECTIONS).map(([section, path]) => [section, () => queryList(path)])),
   headers: headerList,
   errors: errorList,
@@ -55,13 +58,29 @@ function routes(): Route[] {
     );
 }
 
-function routeItem({ method, path, summary, description = "", parameters = [] }: Route): string[] {
+function routeLists(): string {
+  const byRole = Map.groupBy(routes(), roleOf);
+  const named = OPERATOR_ROLES.map((role) => [
+    role,
+    codeList((byRole.get(role) ?? []).map(({ method, path }) => `${method} ${path}`)),
+  ]);
+  const explained = routes().filter((route) => !OPERATOR_ROLES.includes(roleOf(route)));
+  const lead =
+    "The routes for operators do what the [commands](command.md) do, and `/openapi.json` explains them. By role:";
+  return `${listOf(explained.map(routeItem))}\n${lead}\n\n${listOf(named)}`;
+}
+
+function roleOf({ method, path }: Route): string {
   const { role, bucket } = permissionFor(method, `${path.replace(/[{}]/g, "")}?bucket=b&name=b`) ?? {};
   if (role === undefined) throw new Error(`${method} ${path} is described, but no rule of access knows it`);
+  return role === "admin" && bucket !== undefined ? "admin:BUCKET" : (ROLE_WORDS[role] ?? role);
+}
+
+function routeItem(route: Route): string[] {
+  const { method, path, summary, description = "", parameters = [] } = route;
   const names = parameters.filter((each) => each.in === "query").map(({ name }) => name);
-  const least = role === "admin" && bucket !== undefined ? "admin:BUCKET" : role;
   const takes = names.length === 0 ? "" : `Takes ${codeList(names)}.`;
-  return [`\`${method} ${path}\` (${ROLE_WORDS[role] ?? least})`, `${summary} ${description} ${takes}`];
+  return [`\`${method} ${path}\` (${roleOf(route)})`, `${summary} ${description} ${takes}`];
 }
 
 function headerList(): string {
