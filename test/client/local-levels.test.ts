@@ -1,4 +1,4 @@
-/** A client without `datacenter` refuses a local level in a cluster of several datacenters. */
+/** Local levels in several datacenters: a client without `datacenter` refuses them, and they suit no agreed bucket. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { MurmurClient, type MurmurClientOptions } from "../../src/client/client.js";
@@ -91,3 +91,50 @@ test("a client that has begun in a single datacenter keeps that one for local le
   await db.ready();
   assert.deepEqual([await coordinatorAt("QUORUM"), await coordinatorAt("LOCAL_QUORUM")], ["n1", "n2"]);
 });
+
+for (const partial of [true, false]) {
+  test(`a batch with partial: ${partial} follows a bucket that has just become agreed`, async (context) => {
+    const two = await FakeCluster.start(2);
+    const db = new MurmurClient({ timeoutMs: 30_000, nodes: two.urls, datacenter: "n1", consistency: "LOCAL_QUORUM" });
+    context.after(() => db.close().then(() => two.stop()));
+    const plain = { type: "register", placement: 0, replication: { n1: 1, n2: 1 } };
+    Object.assign(two, { datacenterOf: (id: string) => id, facts: { defaults: plain } });
+    await db.ready();
+    two.facts = { defaults: plain, buckets: [{ ...plain, bucket: "logins", writes: "agreed" }] };
+
+    const done: string[] = [];
+    const refusal = {
+      status: 400,
+      code: "bad-request",
+      detail: "use QUORUM",
+      level: "LOCAL_QUORUM",
+      mayHaveApplied: false,
+    };
+    for (const node of two.nodes) {
+      node.instead = ({ body }, response) => {
+        const { reads, writes, r, w } = JSON.parse(String(body));
+        const resultAt = (status: number, level = "default") => {
+          return ({ bucket }: { bucket: string }) => {
+            if (bucket === "logins" && level === "LOCAL_QUORUM") return refusal;
+            done.push(`${status} ${bucket} ${level}`);
+            return { status };
+          };
+        };
+        const results = [...reads.map(resultAt(404, r)), ...writes.map(resultAt(204, w))];
+        const isResult = partial || !results.includes(refusal);
+        return isResult ? reply(response, 200, { results }) : reply(response, 400, refusal);
+      };
+    }
+
+    const reads = ["logins", "carts"].map((bucket) => ({ bucket, key: "k" }));
+    const writes = partial ? reads.map((read) => ({ ...read, value: 1 })) : [];
+    const result = await db.batch({ reads, writes, partial });
+    assert.ok([...result.reads, ...result.writes].every(({ ok }) => ok));
+    const again = partial ? ["204 carts LOCAL_QUORUM", "204 logins default"] : ["404 carts LOCAL_QUORUM"];
+    assert.deepEqual(done.sort(), [...again, "404 carts LOCAL_QUORUM", "404 logins default"]);
+
+    const named = db.batch({ reads, r: "LOCAL_QUORUM", partial });
+    if (partial) assert.equal((await named).reads[0]?.ok, false);
+    else await assert.rejects(named, { code: "bad-request" });
+  });
+}

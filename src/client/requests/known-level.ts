@@ -23,6 +23,11 @@ export function mayChangeLevel(shared: RequestDeps): boolean {
   return expectsSettings(shared) || shared.knownNodes.localLevels.replication?.hasSeveralDatacenters !== false;
 }
 
+/** Whether a node has refused a local level, and has done nothing. */
+export function isLevelRefused(error: unknown): error is BadRequestError {
+  return error instanceof BadRequestError && isLocalLevel(error.level) && !error.mayHaveApplied;
+}
+
 /**
  * Calls `ask`, which must derive its level each time, once the settings of the bucket are known. It is called again if
  * a refusal shows that the bucket has become agreed since the client has learned them.
@@ -54,8 +59,7 @@ async function askWithSettings<Result, Bounds extends CallBounds>(
   try {
     return await ask(waits ? rest() : bounds);
   } catch (error) {
-    const isLevelRefused = error instanceof BadRequestError && isLocalLevel(error.level) && !error.mayHaveApplied;
-    if (!isLevelRefused || wasExempt) throw error;
+    if (!isLevelRefused(error) || wasExempt) throw error;
     await learnNow(shared, { timeoutMs: leftMs(), signal, isPatient: kept.isPatient });
     if (!isExempt()) throw error;
     return await ask(rest());
