@@ -3,17 +3,16 @@
  */
 
 import { type Declarations, NO_FEATURES } from "../config/bucket-features.js";
-import type { Replication } from "../config/cluster.js";
 import type { Limits } from "../config/limits.js";
 import type { NodeAddress } from "../membership/shared-settings.js";
 import type { NodeId } from "../ports.js";
 import type { Definition } from "../replica/buckets/stored-buckets.js";
-import { type Layout, replicasIn } from "../ring/layout.js";
-import { replicationText } from "../ring/ring.js";
+import type { Layout } from "../ring/layout.js";
 import { canBeCancelled, givenUpIn, type Progress, type Topology } from "../ring/topology.js";
 import { declaredChanges } from "./alter.js";
 import { nextDropCommand } from "./drop.js";
 import type { VoterId } from "./raft-types.js";
+import { countedSetsOf, replicasOfChangedPartitions } from "./replica-sets.js";
 import type { ClusterState, Command, Position } from "./state.js";
 
 /** What a node replies when it is polled: how far it is with the layout, and with the cluster log. */
@@ -195,24 +194,8 @@ export function absentBystanders(old: Layout, next: Layout, reports: ProgressRep
   const absent = idsOf(old, []).filter((id) => !reports.has(id) && next.members.some((each) => each.id === id));
   if (absent.length === 0) return [];
   const needed = lacking(old, (node) => reports.has(node));
-  const [before, after] = [describerOf(old), describerOf(next)];
-  for (const [placement, partitions] of old.owners.entries()) {
-    for (const [partition, replicas] of partitions.entries()) {
-      if (before(placement, partition) === after(placement, partition)) continue;
-      for (const node of [...replicas, ...replicasIn(next, placement, partition)]) needed.add(node);
-    }
-  }
-  return absent.filter((id) => !needed.has(id));
-}
-
-/** Returns a function that gives all on which the levels of a partition depend, as a text. */
-function describerOf(layout: Layout): (placement: number, partition: number) => string {
-  const datacenters = new Map(layout.members.map(({ id, datacenter }) => [id, datacenter]));
-  const replications = layout.placements.map(({ replication }) => replicationText(replication));
-  return (placement, partition) => {
-    const replicas = replicasIn(layout, placement, partition).map((id) => `${id} ${datacenters.get(id)}`);
-    return [replications[placement], ...replicas.sort()].join();
-  };
+  const affected = replicasOfChangedPartitions(old, next);
+  return absent.filter((id) => !needed.has(id) && !affected.has(id));
 }
 
 function idsOf({ members }: Layout, except: readonly NodeId[]): NodeId[] {
@@ -247,29 +230,19 @@ function lacking(
   dead: readonly NodeId[] = [],
   change?: Topology,
 ): Set<NodeId> {
-  const { members, placements, owners: replicas } = layout;
-  const absent = new Set(members.map(({ id }) => id).filter((node) => !counts(node)));
+  const absent = new Set(layout.members.map(({ id }) => id).filter((node) => !counts(node)));
   const found = new Set<NodeId>();
   if (absent.size === 0) return found;
-  const datacenters = new Map(members.map(({ id, datacenter }) => [id, datacenter]));
-  for (const [placement, { replication }] of placements.entries()) {
+  for (const [placement, sets] of countedSetsOf(layout).entries()) {
     const givenUp = change === undefined ? [] : givenUpIn(change, placement);
-    for (const all of replicas[placement] ?? []) {
-      for (const set of setsOf(all, replication, datacenters)) {
-        const missing = set.filter((node) => absent.has(node));
-        if (missing.length * 2 <= set.length) continue;
-        const spared = set === all ? givenUp : dead;
-        for (const node of missing.filter((each) => !spared.includes(each))) found.add(node);
-      }
+    for (const { nodes, isOfDatacenter } of sets) {
+      const missing = nodes.filter((node) => absent.has(node));
+      if (missing.length * 2 <= nodes.length) continue;
+      const spared = isOfDatacenter ? dead : givenUp;
+      for (const node of missing.filter((each) => !spared.includes(each))) found.add(node);
     }
   }
   return found;
-}
-
-/** The sets of replicas in which levels are counted: all, and those of each datacenter. */
-function setsOf(all: readonly NodeId[], replication: Replication, datacenters: ReadonlyMap<NodeId, string>) {
-  if (typeof replication === "number") return [all];
-  return [all, ...Object.keys(replication).map((name) => all.filter((node) => datacenters.get(node) === name))];
 }
 
 function partitionsText(count: number): string {
