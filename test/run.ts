@@ -57,8 +57,13 @@ const DETERMINISTIC = [
 ];
 /** They yield to the real nodes of the packed package, which CI runs beside them. */
 const DETERMINISTIC_PRIORITY = 5;
-/** This one takes minutes, and no real time matters to it. So it runs beside all others, while they leave a core idle. */
-const IN_IDLE_TIME = "sim/simulation.long.ts";
+/** These take minutes, and no real time matters to them. So they run beside all others, while those leave a core idle. */
+const IN_IDLE_TIME = [
+  "sim/simulation.long.ts",
+  "sim/calls/histories.long.ts",
+  "sim/large-clusters-changing.long.ts",
+  "sim/large-clusters.long.ts",
+];
 const IDLE_TIME_FACTOR = 8;
 /** These take longest among the tests with real processes. They start first, so that no core is idle at the end. */
 const LONGEST = ["bench/", "web/"];
@@ -133,9 +138,9 @@ function ofShard(names: string[]): string[] {
     process.exit(2);
   }
   const stages = stagesOf(names);
-  // The simulation waits for idle time during the whole run, so only a small part of its time is work.
+  // A simulation waits for idle time, so only a small part of its time is work.
   const atOnce = (name: string) =>
-    name === IN_IDLE_TIME ? IDLE_TIME_FACTOR : (stages.find((stage) => stage.names.includes(name))?.atOnce ?? 1);
+    IN_IDLE_TIME.includes(name) ? IDLE_TIME_FACTOR : (stages.find((stage) => stage.names.includes(name))?.atOnce ?? 1);
   return filesOfShard(names, shard, atOnce);
 }
 
@@ -197,7 +202,7 @@ async function runLong(): Promise<number> {
       const name = queue.shift() as string;
       const startedMs = performance.now();
       const minutesLeft = (endMs - startedMs) / MS_PER_MINUTE;
-      const minutesMax = name === IN_IDLE_TIME ? minutesLeft : Math.min(LONG_FILE_MINUTES_MAX, minutesLeft);
+      const minutesMax = IN_IDLE_TIME.includes(name) ? minutesLeft : Math.min(LONG_FILE_MINUTES_MAX, minutesLeft);
       const { code, output } = minutesMax > 0 ? await runAndShow(name, minutesMax) : { code: 1, output: "" };
       if (ending.signal.aborted) return;
       const seconds = (performance.now() - startedMs) / 1000;
@@ -218,9 +223,9 @@ async function runLong(): Promise<number> {
     if (!ending.signal.aborted) endPhase(hasPassed ? "passed" : "failed");
     return hasBegunAll;
   };
-  const simulations = sources.filter((name) => name === IN_IDLE_TIME);
-  const inIdleTime = runStage("the simulation in idle time", simulations, 1);
-  for (const { title, names, atOnce } of stagesOf(sources.filter((name) => name !== IN_IDLE_TIME))) {
+  const simulations = IN_IDLE_TIME.filter((name) => sources.includes(name));
+  const inIdleTime = runStage("simulations in idle time", simulations, 2);
+  for (const { title, names, atOnce } of stagesOf(sources.filter((name) => !IN_IDLE_TIME.includes(name)))) {
     const hasBegunAll = await runStage(title, names, atOnce);
     if (!hasBegunAll) break;
   }
@@ -267,7 +272,7 @@ async function run(
   output: number | "inherit" = "inherit",
 ): Promise<number> {
   const concurrency = `--test-concurrency=${files.length}`;
-  const isSimulation = files.includes(compiled(IN_IDLE_TIME));
+  const isSimulation = IN_IDLE_TIME.some((name) => files.includes(compiled(name)));
   const reporter = `--test-reporter=${output === "inherit" && process.stdout.isTTY ? "spec" : "tap"}`;
   const runner = spawn(process.execPath, [...GC_FLAGS, "--test", reporter, concurrency, ...files], {
     cwd: root,

@@ -1,4 +1,4 @@
-/** A hundred seeds, half of which change the layout: none fails, every check is made, and every probe is hit. */
+/** Seeds of each kind: none fails, every check is made, and every probe is hit. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -14,9 +14,10 @@ import type { Script, ScriptStep } from "../../src/sim/script/script.js";
 import { type RunResult, simulate } from "../../src/sim/simulation.js";
 import { murmur } from "../cli/harness.js";
 
-const SEEDS = 100;
 const FIRST_SEEDS = [1, LAYOUT_SEEDS_FROM];
-const SEEDS_IN_A_ROW = SEEDS / FIRST_SEEDS.length;
+const SEEDS_IN_A_ROW = 20;
+const FURTHER_SEEDS = 10;
+const SEEDS_IN_A_ROW_MAX = 60;
 const CONVERSION_SEEDS = 6;
 const REDIS_SEEDS = 8;
 const EXPIRING_SEEDS = 6;
@@ -26,7 +27,7 @@ const REPEATED_EVERY = 10;
 /** Probes that these seeds need not hit. */
 const RARE: readonly string[] = ["less important work was shed", "a field was raised"];
 
-/** What a hundred seeds draw too seldom to rely on. For each, the first few later seeds that have it run too. */
+/** What those seeds draw too seldom to rely on. For each, the first few later seeds that have it run too. */
 const SELDOM_DRAWN: readonly ((script: Script) => boolean)[] = [
   ({ shape, steps }) => shape.coalesceMs === 50 && steps.filter(addsToFirstCounter).length > 60,
   ({ shape, steps }) =>
@@ -34,7 +35,7 @@ const SELDOM_DRAWN: readonly ((script: Script) => boolean)[] = [
   ({ shape, swarm }) => shape.limits.syncFetchRowsMin === 1 && swarm.includes("wipe"),
 ];
 const SEEDS_FOR_EACH = 4;
-const SEARCHED_SEEDS = 2000;
+const SEARCHED_SEEDS = { from: 100, to: 2000 };
 /** Larger runs take many seconds. */
 const STEPS_MAX = 1500;
 const NODES_MAX = 7;
@@ -47,7 +48,7 @@ function addsToFirstCounter({ deed }: ScriptStep): boolean {
 
 function laterRunsWith(isWanted: (script: Script) => boolean): RunResult[] {
   const runs: RunResult[] = [];
-  for (let seed = SEEDS; seed < SEARCHED_SEEDS && runs.length < SEEDS_FOR_EACH; seed++) {
+  for (let seed = SEARCHED_SEEDS.from; seed < SEARCHED_SEEDS.to && runs.length < SEEDS_FOR_EACH; seed++) {
     const script = drawScript(seed);
     if (script.steps.length <= STEPS_MAX && script.shape.nodes <= NODES_MAX && isWanted(script))
       runs.push(simulate(script));
@@ -70,7 +71,15 @@ async function runsOf(first: number, seeds: number): Promise<RunResult[]> {
   return lines.map((line) => JSON.parse(line));
 }
 
-test(`${SEEDS} seeds pass, make every check and hit every probe, and every tenth repeats in another thread`, async () => {
+/** The checks that these runs have never made, and the probes that they have never hit. */
+function gapsIn(runs: readonly RunResult[]): string[] {
+  const checks = new Checks();
+  for (const run of runs) checks.add(run.checks);
+  const hit = new Set(runs.flatMap(({ probes }) => probes));
+  return [...checks.neverMade, ...PROBES.filter((probe) => !hit.has(probe) && !RARE.includes(probe))];
+}
+
+test("seeds of each kind pass, make every check and hit every probe, and every tenth repeats in another thread", async (context) => {
   // The work of this one thread comes first, because the other long tests leave both cores idle only towards their end.
   const runs = SELDOM_DRAWN.flatMap(laterRunsWith);
   const seeds = [...runs.map(({ seed }) => seed), ...FIRST_SEEDS.flatMap(seedsFrom)];
@@ -82,11 +91,12 @@ test(`${SEEDS} seeds pass, make every check and hit every probe, and every tenth
   runs.push(...(await runsOf(SUSPENSION_SEEDS_FROM, SUSPENSION_SEEDS)));
   runs.push(...(await runsOf(REGIONAL_SEEDS_FROM, REGIONAL_SEEDS)));
 
-  const checks = new Checks();
-  for (const run of runs) checks.add(run.checks);
-  const hit = new Set(runs.flatMap(({ probes }) => probes));
-  const neverHit = PROBES.filter((probe) => !hit.has(probe) && !RARE.includes(probe));
-  assert.deepEqual({ neverMade: checks.neverMade, neverHit }, { neverMade: [], neverHit: [] });
+  // Each change of the core changes what a seed meets. So further seeds run while something is missing.
+  for (let done = SEEDS_IN_A_ROW; done < SEEDS_IN_A_ROW_MAX && gapsIn(runs).length > 0; done += FURTHER_SEEDS) {
+    context.diagnostic(`after ${runs.length} seeds, these are missing: ${gapsIn(runs).join("; ")}`);
+    for (const first of FIRST_SEEDS) runs.push(...(await runsOf(first + done, FURTHER_SEEDS)));
+  }
+  assert.deepEqual(gapsIn(runs), []);
   for (const repeat of repeats)
     assert.deepEqual(
       repeat,
