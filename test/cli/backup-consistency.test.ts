@@ -15,7 +15,7 @@ import { misfitOf, type RestoredBackup } from "../../src/core/membership/restore
 import { noteOf } from "../../src/core/replica/store-notes.js";
 import { changeLayout, type Layout } from "../../src/core/ring/layout.js";
 import { layoutSpecOf } from "../../src/core/ring/ring.js";
-import { firstTopology } from "../../src/core/ring/topology.js";
+import { FIRST_TOPOLOGY_VERSION, firstTopology } from "../../src/core/ring/topology.js";
 import { ArchivedCluster, QUIET } from "../backup/archive/archived-cluster.js";
 import { murmur, type Ran, temporaryFolder } from "./harness.js";
 
@@ -40,10 +40,15 @@ class Site {
     writeFileSync(stores.file, `cluster: shop\npartitions: 8\nnodes: [${nodes}]`);
     context.after(() => stores.stop());
     await stores.found();
+    await site.setLayout({ members, replication: members, foundedMs });
+    return site;
+  }
 
+  async setLayout({ members = 3, replication = 3, foundedMs = 0, step = FIRST_TOPOLOGY_VERSION }): Promise<void> {
+    const { stores } = this;
     const { defaults } = stores.config;
     const spec = layoutSpecOf(stores.config);
-    const placements = [{ replication: members }];
+    const placements = [{ replication }];
     const layout = changeLayout(undefined, { ...spec, members: spec.members.slice(0, members), placements }) as Layout;
     const buckets = new Map(
       ["", "users", "bank"].map((name) => [
@@ -51,9 +56,14 @@ class Site {
         { settings: { ...defaults, isAgreed: name === "bank" }, placement: 0 },
       ]),
     );
-    const state = firstState(firstTopology(layout), buckets, new Map(), { by: "n1", atMs: foundedMs }, "n1");
+    const state = firstState(
+      { ...firstTopology(layout), step },
+      buckets,
+      new Map(),
+      { by: "n1", atMs: foundedMs },
+      "n1",
+    );
     await stores.commit(putStateRecord({ state, bornStep: 1 }));
-    return site;
   }
 
   static async withTransactions(context: TestContext): Promise<Site> {
@@ -207,6 +217,22 @@ test("with --together a backup succeeds before the other hosts have copied, and 
   const { code, stderr } = await site.backUp("n1", "--together");
   assert.equal(code, 1);
   assert.match(stderr, /ended without a backup of n3.*the backup is kept/s);
+});
+
+test("after a change of the layout, hosts that are still copying cause no gap, but a late one does", async (context) => {
+  const site = await Site.start(context);
+  context.mock.timers.enable({ apis: ["Date"], now: Date.now() });
+  await site.setLayout({ replication: 1 });
+  await assertPasses(site.backUp());
+  await site.setLayout({ step: 2 });
+  context.mock.timers.tick(DAY_MS);
+
+  await assertPasses(site.backUp("n1", "--together"));
+  assert.ok((site.ageSeconds() as number) < DAY_MS / 1000);
+  site.awaited = ["n3"];
+  const { code, stderr } = await site.backUp("n2", "--together");
+  assert.equal(code, 1);
+  assert.match(stderr, /back up n3 again/);
 });
 
 test("hosts with directories of their own use different names, so that a mirror of them all loses none", async (context) => {

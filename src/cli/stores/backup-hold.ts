@@ -8,7 +8,7 @@ import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { HoldReport } from "../../api/reports/backup-reports.js";
 import { withBackup } from "../../backup/backup-entries.js";
-import type { Backup, HoldRecord } from "../../backup/backup-folder.js";
+import { type Backup, type HoldRecord, msOfTime } from "../../backup/backup-folder.js";
 import type { Part } from "../../backup/backup-parts.js";
 import type { Snapshots } from "../../backup/backup-threads.js";
 import { DRAIN_MS_MAX } from "../../core/agreement/transactions/backup-hold.js";
@@ -135,6 +135,14 @@ async function awaitOtherHosts(ask: Ask, first: HoldReport, { limits }: ClusterC
     say(`warning: ${ended}: ${report.failures.join(", ") || remedy}`);
   }
   return report.awaited;
+}
+
+/**
+ * Leaves out the parts from before `sinceMs` of the members that have joined the hold. Their hosts may still be copying,
+ * and each of them compares its new part with those that the folder has by then.
+ */
+export function withoutSuperseded(parts: readonly Part[], { late }: TakenHold, sinceMs: number): readonly Part[] {
+  return parts.filter(({ node, time }) => late === undefined || late.includes(node) || msOfTime(time) >= sinceMs);
 }
 
 /**

@@ -24,7 +24,7 @@ import { EXIT, type ExitCode, failure, usage } from "../exit.js";
 import { inOneLine } from "../output/one-line.js";
 import { commandLine, counted, grouped, print, printJson, say, sayFailure, span, table } from "../output/terminal.js";
 import { missingRecordsText, partsAt, restoredMembers } from "./backup-fit.js";
-import { openWithinHold, riskOfNewBackup, type StoresHere, type TakenHold } from "./backup-hold.js";
+import { openWithinHold, riskOfNewBackup, type StoresHere, type TakenHold, withoutSuperseded } from "./backup-hold.js";
 
 /** The options of every command that works on the stores of this machine. */
 export interface StoreOptions {
@@ -58,6 +58,7 @@ export async function backup(
   if (options.archive !== undefined) throw usage("--archive goes with --list");
   if (options.source !== undefined) throw usage("--source goes with --list");
   const startedMs = performance.now();
+  const beganAtMs = Date.now();
   const { config, nodes } = nodesHere(ids, options);
   const storeOf = (node: string) => join(options.data ?? config.data, node, "store.db");
   const { fresh, hold, copies } = await copyStores(dir, { config, nodes, stores: nodes.map(storeOf) }, options);
@@ -87,7 +88,7 @@ export async function backup(
   const members = restoredMembers(ownParts);
   const others = members.filter((node) => done.nodes[node] === undefined);
   const parts = [...ownParts, ...partsAt(dir, fresh.earlier, others)];
-  const missing = missingRecordsOf(parts);
+  const missing = missingRecordsOf(withoutSuperseded(parts, hold, beganAtMs - config.limits.backupHoldMsMax));
   if (missing.length > 0) {
     const remedy = `back up ${missing.map(({ node }) => node).join(", ")} again; until then a restore needs an earlier backup`;
     sayFailure(`the backup is kept, but it is not complete: ${missingRecordsText(parts, missing)}\n${remedy}`);
