@@ -54,6 +54,9 @@ const OPTIONS = /(?<=\boptions\??): (\w+(?:<[^()]*>)?(?: & Paged)?)/;
 /** The fields of these types are explained. Those of the others have only their types, since editors explain them. */
 const EXPLAINED = /^(GetResult|CompareResult|MapEdit|Lock|\w+Error)$/;
 
+/** Such a comment on a type tells nothing to a reader who has come from the method. */
+const NAMES_ITS_METHOD = /^(The result of [^,]*|One page of .*|What `\w+` (yields|does))\.$/;
+
 /** The limits that an application has a reason to set. The others are only named. */
 const LIMITS_EXPLAINED = ["requestsPendingMax", "socketsMax", "idleSocketMs", "answerBytesMax", "attemptsMax"];
 
@@ -159,7 +162,8 @@ class ClientPage {
     // A section may link to further types, which this loop then meets too.
     for (const name of this.linked) {
       if (name in RECEIVERS || name.endsWith("Error")) continue;
-      sections.set(name, [`### ${name}`, brief(this.declared(name).comment), ...this.shape(name, name)]);
+      const comment = brief(this.declared(name).comment).replace(NAMES_ITS_METHOD, "");
+      sections.set(name, [`### ${name}`, comment, ...this.shape(name, name)]);
     }
     return [...sections.keys()].sort().flatMap((name) => sections.get(name) ?? []);
   }
