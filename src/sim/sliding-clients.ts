@@ -4,7 +4,7 @@
 
 import type { Level } from "../core/config/limits.js";
 import type { ReadRequest } from "../core/coordinator/requests.js";
-import type { Content } from "../core/crdt/lattice.js";
+import type { Content, View } from "../core/crdt/lattice.js";
 import type { NodeId } from "../core/ports.js";
 import { skewMsMax } from "../core/replica/entry-age.js";
 import { keyOf } from "./cells.js";
@@ -16,6 +16,8 @@ export interface SlidingKey {
   /** The number by which loss-history.ts knows the key. No script uses it. */
   readonly number: number;
   readonly bucket: string;
+  /** The sort key of a cell. The cells of a row have the same number. */
+  readonly sort?: Uint8Array | undefined;
   /** What the trace calls the key. */
   readonly title: string;
   readonly ttlMs: number;
@@ -55,12 +57,15 @@ export abstract class SlidingClients<Key extends SlidingKey> {
     return `${kind} ${++this.calls} of the ${title} ${level} at ${node}`;
   }
 
-  protected read(key: Key, node: NodeId, level: Level): void {
+  protected read(key: Key, node: NodeId, level: Level, then?: (read: SlidingRead, view: View) => void): void {
     const { cluster } = this.host;
     if (!this.host.serves(node)) return;
     const [name, begunMs] = [this.nameOf("read", key, node, level), cluster.clock.wallMs()];
     cluster.member(node).read(this.readOf(key, level, TIMEOUT_MS), (outcome) => {
-      if (outcome.ok) this.check(key, name, this.endingRead(level, begunMs), outcome.view.contents[0]);
+      if (!outcome.ok) return;
+      const read = this.endingRead(level, begunMs);
+      this.check(key, name, read, outcome.view.contents[0]);
+      then?.(read, outcome.view);
     });
   }
 
@@ -78,7 +83,7 @@ export abstract class SlidingClients<Key extends SlidingKey> {
     return { begunMs, endedMs, isFromAll, earlyMs, lateMs: TIMEOUT_MS + offMs };
   }
 
-  private readOf({ bucket, number }: Key, level: Level, timeoutMs: number): ReadRequest {
-    return { bucket, key: keyOf(number), level, timeoutMs, hedge: this.host.hedge, readRepair: true };
+  private readOf({ bucket, number, sort }: Key, level: Level, timeoutMs: number): ReadRequest {
+    return { bucket, key: keyOf(number), sort, level, timeoutMs, hedge: this.host.hedge, readRepair: true };
   }
 }

@@ -5,6 +5,11 @@
  * a deadline has passed before which no later write began. All times are true times, in milliseconds since 1970.
  */
 
+export interface Acknowledgement {
+  readonly atMs: number;
+  readonly isByMajority: boolean;
+}
+
 export interface SlidingWrite {
   /** The member that it adds, if the key is a collection. */
   readonly name: string;
@@ -13,7 +18,7 @@ export interface SlidingWrite {
   /** The era of loss-history.ts in which it began. */
   readonly era: number;
   /** Set once the write is acknowledged. */
-  acknowledged?: { readonly atMs: number; readonly isByMajority: boolean };
+  acknowledged?: Acknowledgement;
 }
 
 export interface SlidingRead {
@@ -26,11 +31,16 @@ export interface SlidingRead {
   readonly lateMs: number;
 }
 
+/** Whether a read from a majority must meet what was acknowledged so. */
+export function meets(read: SlidingRead, { atMs, isByMajority }: Acknowledgement): boolean {
+  return atMs < read.begunMs && (isByMajority || read.isFromAll);
+}
+
 /** The writes that a read from a majority must show. */
 export function dueWrites(writes: readonly SlidingWrite[], read: SlidingRead): SlidingWrite[] {
   return writes.filter(({ acknowledged, begunMs, deadlineMs }) => {
-    const isSeen = acknowledged && acknowledged.atMs < read.begunMs && (acknowledged.isByMajority || read.isFromAll);
-    return isSeen === true && deadlineMs - read.earlyMs(begunMs) > read.endedMs;
+    const isSeen = acknowledged !== undefined && meets(read, acknowledged);
+    return isSeen && deadlineMs - read.earlyMs(begunMs) > read.endedMs;
   });
 }
 
