@@ -5,6 +5,7 @@
 import { type Actor, CLOCKS_DIFFER_MS, type Stamp } from "../core/crdt/stamp.js";
 import type { NodeId } from "../core/ports.js";
 import type { Random } from "../util/seeded-random.js";
+import type { ClockHistory } from "./clock-history.js";
 import type { SimCluster } from "./sim-cluster.js";
 
 /** A client keeps its copy for as long as a real one does by default. */
@@ -21,6 +22,7 @@ export class ClientClock {
   constructor(
     readonly cluster: SimCluster,
     private readonly random: Random,
+    private readonly history: ClockHistory,
   ) {}
 
   copyFrom(node: NodeId): void {
@@ -41,6 +43,7 @@ export class ClientClock {
       last !== undefined && last.timeUs < timeUs + RISING_US
         ? { timeUs: Math.max(timeUs, last.timeUs + 1), actor: last.actor }
         : { timeUs, actor: this.drawActor() };
+    this.history.onClientStamp(this.last.timeUs / US_PER_MS);
     return this.last;
   }
 

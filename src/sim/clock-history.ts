@@ -25,6 +25,8 @@ export class ClockHistory implements RunTime {
   private readonly spans = new Map<NodeId, Span[]>();
   private readonly setbacks: { readonly node: NodeId; readonly atMs: number; readonly isFar: boolean }[] = [];
   private readonly restartsMs: number[] = [];
+  /** Each stamp of a client that was higher than all earlier ones. */
+  private readonly clientStamps: { readonly atMs: number; readonly stampMs: number }[] = [];
 
   constructor(private readonly cluster: SimCluster) {}
 
@@ -48,6 +50,11 @@ export class ClockHistory implements RunTime {
   onRestart(node: NodeId, hasWaited: boolean): void {
     if (!hasWaited) this.restartsMs.push(this.nowMs());
     this.afterChange(node);
+  }
+
+  /** A client's copy of a clock stays ahead after that clock was set right, and the nodes follow its stamps. */
+  onClientStamp(stampMs: number): void {
+    if (stampMs > (this.clientStamps.at(-1)?.stampMs ?? 0)) this.clientStamps.push({ atMs: this.nowMs(), stampMs });
   }
 
   /** Notes what the clocks show. It must be called before a process ends. */
@@ -92,7 +99,17 @@ export class ClockHistory implements RunTime {
     const leadMs = Math.min(stampBoundStepMs, clockSkewMsMax / 4) + RESTARTS_AHEAD_MS;
     const spans = this.all;
     const restartMs = this.restartsMs.findLast((each) => each <= atMs) ?? 0;
-    return Math.max(atMs, highestMs(spans, atMs), highestMs(spans, restartMs) + leadMs) + PRECISION_MS;
+    const ofClientsMs = this.clientStamps.findLast((each) => each.atMs <= atMs)?.stampMs ?? 0;
+    return Math.max(atMs, ofClientsMs, highestMs(spans, atMs), highestMs(spans, restartMs) + leadMs) + PRECISION_MS;
+  }
+
+  /** The first true time at which a node's clock has shown `shownMs`. It is infinite if none has. */
+  firstShownMs(shownMs: number): number {
+    const times = this.all.flatMap(({ offsetMs, fromMs, untilMs }) => {
+      const atMs = shownMs - offsetMs;
+      return atMs >= fromMs - PRECISION_MS && atMs <= untilMs + PRECISION_MS ? atMs : [];
+    });
+    return Math.min(...times);
   }
 
   /** Whether a node's clock has been stepped far from the true time, while all other clocks have always been right. */

@@ -87,7 +87,7 @@ export class Writer {
   private readonly clock: ClientClock;
 
   constructor(private readonly host: ClientHost) {
-    this.clock = new ClientClock(host.cluster, host.random);
+    this.clock = new ClientClock(host.cluster, host.random, host.clocks);
   }
 
   write(

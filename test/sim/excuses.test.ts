@@ -12,7 +12,9 @@ import { ClearChecker } from "../../src/sim/checkers/clears.js";
 import { mayExpire } from "../../src/sim/checkers/feed-expiry.js";
 import { Ownership } from "../../src/sim/checkers/ownership.js";
 import { Checker } from "../../src/sim/checkers/registers.js";
+import { ClientClock } from "../../src/sim/client-clock.js";
 import { Faults } from "../../src/sim/faults.js";
+import { SimRandom } from "../../src/sim/random.js";
 import type { Fault } from "../../src/sim/script/script.js";
 import { SimCluster } from "../../src/sim/sim-cluster.js";
 import { utf8 } from "../../src/util/bytes.js";
@@ -197,4 +199,35 @@ test("a journal may lack entries only at a node whose disk has failed since the 
   run.pass(1);
   run.pass(MINUTE_MS);
   assert.ok(!mayLack("n2"));
+});
+
+test("a cursor may expire for a rebuild since its watermark, also if a clock that was ahead has given that", () => {
+  const run = new Run();
+  const { clocks, losses } = run.faults;
+  const earlierMs = clocks.nowMs();
+  run.pass(MINUTE_MS / 2);
+  clocks.jump("n1", 2 * MINUTE_MS);
+  const mark = { timeUs: run.cluster.nodeClock("n1").wallMs() * 1000, horizonUs: 0 };
+  clocks.jump("n1", -2 * MINUTE_MS);
+  run.pass(MINUTE_MS / 2);
+
+  const cursor = { feed: 1, layout: 1, mark, isChanged: false, goal: undefined, places: [], survivors: undefined };
+  const mayEnd = (rebuiltMs: number) => mayExpire({ cluster: run.cluster, clocks, losses }, cursor, "", rebuiltMs);
+  assert.deepEqual([earlierMs, clocks.nowMs()].map(mayEnd), [false, true]);
+});
+
+test("a running clear may cover a put whose stamp follows a client's copy of a clock that was ahead", () => {
+  const run = new Run();
+  const { cluster, checker, faults } = run;
+  const clock = new ClientClock(cluster, new SimRandom(1), faults.clocks);
+  faults.clocks.jump("n1", 8000);
+  clock.copyFrom("n1");
+  faults.clocks.jump("n1", -8000);
+  run.pass(10_000);
+
+  checker.onAttempt(1, "value", undefined);
+  checker.onWritten(checker.begin(1, "put", "QUORUM"), "value", contextUpTo(clock.nextStamp("n1")), EMPTY_CONTEXT);
+  assert.ok(!run.mayMiss(1, "QUORUM"));
+  new ClearChecker(cluster, checker, faults.clocks, faults.losses).begin([1], "clear", "n1", "QUORUM");
+  assert.ok(run.mayMiss(1, "QUORUM"));
 });

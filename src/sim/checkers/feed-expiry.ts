@@ -55,7 +55,8 @@ export function mayExpire(host: ExpiryHost, cursor: Cursor, detail: string, doub
   // Nodes cannot tell what happened shortly before the watermark from what happened after it.
   const doubtedMs = cursor.mark.timeUs / 1000 - skewMsMax(limits);
   const offMs = clocks.offMs(Math.min(doubtedMs, clocks.nowMs()));
-  const sinceMs = doubtedMs - offMs;
+  // A clock that was far ahead may have given the watermark, and have been set right long before that time comes.
+  const sinceMs = Math.min(doubtedMs - offMs, clocks.firstShownMs(cursor.mark.timeUs / 1000) - skewMsMax(limits));
   const harms = losses.since(sinceMs).filter(({ kind }) => kind !== "empty");
   const lacking = cluster.ids.find((node) => detail.includes(` ${node} no longer has all entries`));
   if (lacking !== undefined) {
