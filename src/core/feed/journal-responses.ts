@@ -18,7 +18,7 @@ import type { Replica } from "../replica/replica.js";
 import { encodeStorageKey, orderedToken } from "../replica/storage-keys.js";
 import type { Ring } from "../ring/ring.js";
 import { HOLD_MS_MAX, type JournalItem, type JournalPage } from "../rpc/feed-messages.js";
-import type { MessageOf } from "../rpc/messages.js";
+import type { MessageOf, RecordResponse } from "../rpc/messages.js";
 import { entryIn, type Journal, type JournalEntry } from "./journal.js";
 import type { Journals } from "./journals.js";
 
@@ -27,7 +27,7 @@ interface JournalResponsesDeps {
   readonly limits: Limits;
   readonly ring: Pick<Ring, "placementOf"> & DatacenterRing;
   readonly journals: Pick<Journals, "numbered">;
-  readonly replica: Pick<Replica, "read">;
+  readonly replica: Pick<Replica, "read" | "countsForWrites">;
   readonly readiness: Pick<Readiness, "rebuilding">;
   readonly hybridClock: Pick<HybridClock, "actor">;
   readonly horizon: Pick<FeedHorizon, "timeUs">;
@@ -199,7 +199,7 @@ export class JournalResponses {
 
   /** The items for the first entries, as many as fit into a message with the states of their records. */
   private itemsOf(entries: readonly JournalEntry[], storageKeys: readonly Uint8Array[]): JournalItem[] {
-    const { replica, limits } = this.deps;
+    const { limits } = this.deps;
     const items: JournalItem[] = [];
     const sent = new Set<string>();
     let bytes = 0;
@@ -207,12 +207,24 @@ export class JournalResponses {
       if (bytes >= limits.syncBatchBytesMax) break;
       const storageKey = storageKeys[index] as Uint8Array;
       const name = bytesToMapKey(storageKey);
-      const present = sent.has(name) ? undefined : replica.read([storageKey])[0];
+      const present = sent.has(name) ? undefined : this.recordAt(storageKey);
       sent.add(name);
       bytes += storageKey.length + (present?.state?.length ?? 0);
       items.push({ position, before, key, sort, cleared, present });
     }
     return items;
+  }
+
+  /**
+   * The record for an item. A reader discards an old state of a replica that is not ready, and its entry does not come
+   * again. But a new replica has got all its records during the move, in which no tombstone is collected, so it offers
+   * them as ready. That meets no level, because a round has one topology version, in which reads do not ask this node.
+   */
+  private recordAt(storageKey: Uint8Array): RecordResponse | undefined {
+    const { replica } = this.deps;
+    const [record] = replica.read([storageKey]);
+    const isOfNewReplica = record?.state !== undefined && !record.isReady && replica.countsForWrites(storageKey);
+    return isOfNewReplica ? { ...record, isReady: true } : record;
   }
 
   private storageKeyOf({ bucket }: Journal, { key, sort }: JournalEntry): Uint8Array {

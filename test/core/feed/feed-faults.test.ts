@@ -5,6 +5,8 @@ import { altered } from "../../../src/core/cluster-log/alter.js";
 import type { ChangesPage } from "../../../src/core/feed/feed-api.js";
 import { ALL_JOURNALS } from "../../../src/core/feed/journal.js";
 import { AGREED_BUCKET } from "../../../src/sim/cells.js";
+import type { SimClusterOptions } from "../../../src/sim/sim-cluster.js";
+import { topologiesOfChange } from "../../sim/topologies.js";
 import { BUCKET, CARRIER_MS, FeedCluster, Follower, isBackground, put } from "./feed-cluster.js";
 
 const KEYS = [..."abcdefgh"];
@@ -35,6 +37,39 @@ test("a write is delivered from the replicas that anti-entropy has brought it to
   cluster.run(8000);
   cluster.crash("n3");
   assert.deepEqual(reader.catchUp(), ["k=lone"]);
+});
+
+/** The mirror of a reader after a move from n1 to n2, in which a put has failed that n2 alone had for a long time. */
+function mirrorAfterMove(options: Partial<SimClusterOptions>): Record<string, string> {
+  const cluster = new FeedCluster({ nodes: 2, spares: 1, replication: 1, ...options });
+  const reader = new Follower(cluster);
+  const topologies = topologiesOfChange(cluster.config, cluster.topology, { members: ["n2"] });
+  const passPhases = (count: number) => {
+    for (const topology of topologies.splice(0, count)) {
+      cluster.follow(topology);
+      cluster.run(200);
+    }
+  };
+  cluster.loses = (message, to) => isBackground(message) || (message.kind === "merge" && to === "n1");
+  passPhases(topologies.findIndex(({ phase }) => phase === "read-new"));
+  assert.throws(() => cluster.put("k", "failed", "n2"), /this key is being moved/);
+  cluster.run(2 * CARRIER_MS);
+  cluster.loses = isBackground;
+  reader.catchUp();
+
+  // The former replica gets the write from the new one, and leaves before the reader comes to that entry.
+  cluster.loses = undefined;
+  cluster.runUntil(() => cluster.member("n2").progress().unreadyNew === 0);
+  passPhases(topologies.length);
+  reader.at = "n2";
+  reader.followFor(1000);
+  return Object.fromEntries(reader.mirror);
+}
+
+test("a failed write that only the new replica of a moving key has is delivered at any age, also from afar", () => {
+  assert.deepEqual(mirrorAfterMove({}), { k: "failed" });
+  const place = (index: number) => ({ datacenter: `dc${index + 1}`, rack: "r1" });
+  assert.deepEqual(mirrorAfterMove({ place, largeBytesMin: 1 }), { k: "failed" });
 });
 
 test("a key does not go back when the entry of an earlier value comes late", () => {

@@ -6,7 +6,7 @@
  * datacenter. Feeds and queries see ordinary replies.
  */
 
-import { lastingCopy } from "../../../util/bytes.js";
+import { equalBytes, lastingCopy } from "../../../util/bytes.js";
 import { each } from "../../../util/each.js";
 import { timeLeftMs } from "../../../util/request-time.js";
 import type { NodeId } from "../../ports.js";
@@ -107,7 +107,7 @@ function restoreItems(
       if (state !== undefined) return onFound({ status: "found", isReady: named.isReady, state });
       const timeoutMs = timeLeftMs(untilMs, deps.clock.nowMs());
       call(from, { kind: "read", storageKeys: [named.storageKey] }, timeoutMs, (reply) =>
-        onFound(reply?.kind === "read-reply" ? reply.responses[0] : undefined),
+        onFound(reply?.kind === "read-reply" ? asNamed(named, reply.responses[0]) : undefined),
       );
     };
     each([...omitted.entries()], presentOf, (found) => {
@@ -117,4 +117,10 @@ function restoreItems(
       done({ ...page, items });
     });
   });
+}
+
+/** A state counts as its page has said. A new replica offers it as ready only there (feed/journal-responses.ts). */
+function asNamed(named: OmittedState, response: RecordResponse | undefined): RecordResponse | undefined {
+  if (response?.state === undefined || response.isReady || !named.isReady) return response;
+  return { ...response, isReady: equalBytes(recordDigest(named.storageKey, response.state), named.digest) };
 }
