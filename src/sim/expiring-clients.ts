@@ -172,9 +172,11 @@ export class ExpiringClients extends SlidingClients<Key> {
     const write: Write = { kind, name, begunMs, deadlineMs, keptUntilMs: deadlineMs, era: losses.era, deletes: [] };
     key.writes.push(write);
     this.send(key, write, node, level, (outcome) => {
-      if (!outcome.ok || outcome.view === undefined || !hasValue(outcome.view)) return;
+      if (!outcome.ok) return;
+      const isAlive = outcome.view !== undefined && hasValue(outcome.view);
+      if (kind === "touch" && !isAlive) return;
       write.acknowledged = { atMs: cluster.clock.wallMs(), isByMajority: level === "QUORUM" };
-      if (level !== "QUORUM") return;
+      if (level !== "QUORUM" || !isAlive) return;
       for (const earlier of this.dueAt(key, this.endingRead(level, begunMs)))
         earlier.keptUntilMs = Math.max(earlier.keptUntilMs, deadlineMs);
     });
@@ -226,10 +228,12 @@ export class ExpiringClients extends SlidingClients<Key> {
 
     const possible = (possibleWrites(key.writes, read) as Write[]).filter(({ kind }) => kind !== "touch");
     const deleted = possible.filter(({ deletes }) => deletes.some((each) => meets(read, each)));
-    if (deleted.length > 0 && checks.count("expiringDeleted", isLostSince(0))) {
-      const back = names && deleted.find((write) => names.includes(write.name));
-      const most = possible.length - deleted.length;
-      if (count > most || back)
+    // After any loss a count has no bound, so only a name can tell that a deleted change is back.
+    const binding = deleted.filter(({ era }) => !isLostSince(key.type === "counter" ? 0 : era));
+    if (deleted.length > 0 && checks.count("expiringDeleted", binding.length === 0)) {
+      const back = names && binding.find((write) => names.includes(write.name));
+      const most = possible.length - binding.length;
+      if (back || (count > most && !isLostSince(0)))
         violations.push(`${name}: a deleted change is shown (${count} of at most ${most}, ${back?.name.trim()})`);
     }
 
