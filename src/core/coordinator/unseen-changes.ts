@@ -10,6 +10,9 @@
  * 2. A plain field of a map shows the value with the highest stamp. If an unseen value hides that of the call, the replicas
  *    are asked what they held when the call began. An earlier value makes the call *raise* its field, which sets it
  *    again under a higher stamp. A later value stays, as in a register (write-rounds.ts).
+ * 3. The other replies to the write may arrive meanwhile. If enough replicas for the level hold no value that hides a field,
+ *    then no such value was acknowledged before the call, which ends at once. Between distant replicas that is the usual
+ *    end, because their answers about the past are too vague to spare a raise.
  *
  * What a change does to the expiry cannot be mended afterwards, so a replica that is unsure of that has the key read first.
  */
@@ -26,6 +29,7 @@ import {
 } from "../crdt/causal-context.js";
 import { isWholeWhenPruned } from "../crdt/dot-store.js";
 import type { View } from "../crdt/lattice.js";
+import type { Fields } from "../crdt/map-fields.js";
 import { type EditMap, NEVER_MS, type Op } from "../crdt/operation.js";
 import { fieldsFor, raiseOf, setsPlainField, withOwnEffects } from "../crdt/own-effects.js";
 import type { AnyLattice } from "../crdt/registry.js";
@@ -34,7 +38,7 @@ import type { NodeId } from "../ports.js";
 import type { More } from "../rpc/merge-result.js";
 import type { OwnUpdate } from "../rpc/own-replies.js";
 import type { CoordinatorDeps } from "./deps.js";
-import type { Group, Plan } from "./quorum.js";
+import { type Group, type Plan, WriteTally } from "./quorum.js";
 import { ReadPath, type StateOutcome } from "./read.js";
 import type { ReplicaCalls } from "./replica-calls.js";
 import {
@@ -83,6 +87,10 @@ export class UnseenChanges {
   private readonly ops: readonly Op[];
   /** The state that the change has left at its replica. */
   private knownOwn: unknown;
+  /** The replicas that have acknowledged the write since it had enough, with what they hold beyond it. */
+  private readonly lateReplies: [NodeId, More | undefined][] = [];
+  /** It is set while the replicas are asked what they held, and ends that wait if the late replies suffice. */
+  private examineLateReplies: (() => void) | undefined;
 
   constructor(
     private readonly deps: CoordinatorDeps,
@@ -108,6 +116,11 @@ export class UnseenChanges {
     new ReadOfReplies(deps, read, stored, (found) =>
       found.ok ? this.onMerged(found) : host.fail(found.failure),
     ).begin();
+  }
+
+  onLateReply(node: NodeId, more: More | undefined): void {
+    this.lateReplies.push([node, more]);
+    this.examineLateReplies?.();
   }
 
   /**
@@ -137,7 +150,40 @@ export class UnseenChanges {
     const all = fieldsFor(lattice, merged.state, ops, nowMs);
     const raiseUpTo = (timeUs: number) => raiseOf(ops as readonly EditMap[], own, all, timeUs);
     if (raiseUpTo(Number.POSITIVE_INFINITY) === undefined) return this.respond(merged);
-    this.askWhatWasHeld((heldUs) => this.raise(raiseUpTo(heldUs), merged));
+
+    const isHarmless = this.testOfHarmless(own, nowMs);
+    if (this.areEnough(isHarmless)) return this.respond(merged);
+    this.examineLateReplies = () => {
+      if (!this.areEnough(isHarmless)) return;
+      this.examineLateReplies = undefined;
+      this.respond(merged);
+    };
+    this.askWhatWasHeld((heldUs) => {
+      if (this.examineLateReplies === undefined) return;
+      this.examineLateReplies = undefined;
+      this.raise(raiseUpTo(heldUs), merged);
+    });
+  }
+
+  /** Returns a test of whether a reply shows that its replica holds no value that hides one of the `own` fields. */
+  private testOfHarmless(own: Fields, nowMs: number): (more: More | undefined) => boolean {
+    const { lattice, ops } = this;
+    return (more) => {
+      if (more?.as !== "state") return more === undefined;
+      const theirs = fieldsFor(lattice, lattice.decode(more.state), ops, nowMs);
+      return raiseOf(ops as readonly EditMap[], own, theirs, Number.POSITIVE_INFINITY) === undefined;
+    };
+  }
+
+  /** Whether the replicas whose replies are harmless meet the level. Without a late one they cannot. */
+  private areEnough(isHarmless: (more: More | undefined) => boolean): boolean {
+    const { plan, acknowledged, more } = this.stored;
+    const late = this.lateReplies.filter(([, held]) => isHarmless(held));
+    if (late.length === 0) return false;
+    const tally = new WriteTally(plan.groups, false, plan.otherLayoutGroups);
+    for (const [node] of late) tally.onAcknowledged(node);
+    for (const node of acknowledged) if (isHarmless(more.get(node))) tally.onAcknowledged(node);
+    return tally.isEnough();
   }
 
   /**

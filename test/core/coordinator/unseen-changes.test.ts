@@ -196,6 +196,30 @@ test("a field is not raised above a value that was set after the call began", ()
   assert.equal(cluster.value.role, "second");
 });
 
+test("two concurrent edits of a field at distant replicas take one round trip each", () => {
+  for (const furtherMs of [0, 20]) {
+    const cluster = new StaleCluster("map");
+    cluster.change("n1", setRole("guest"), { level: "ALL" });
+    cluster.network.distanceMs = (from, to) => 300 + ([from, to].includes("n3") ? furtherMs : 0);
+    const first = cluster.begin("n1", setRole("first"));
+    cluster.run(100);
+    const second = cluster.begin("n2", setRole("second"));
+    cluster.run(700);
+    assert.deepEqual([first.outcome?.ok, second.outcome?.ok], [true, true]);
+    assert.deepEqual([cluster.value.role, cluster.counted("murmur_fields_raised_total")], ["second", 0]);
+  }
+});
+
+test("a field is raised although a late reply holds nothing more, if the level needs the replica that does", () => {
+  const cluster = new StaleCluster("map", { nodes: 5, replication: 5, ...aheadAtFirst(5000) });
+  cluster.change("n1", setRole("guest"), { level: "ALL" });
+  for (const node of ["n4", "n5"]) cluster.breakLink("n1", node);
+  cluster.change("n1", setRole("admin"));
+  cluster.network.distanceMs = (from, to) => ([from, to].includes("n4") ? 70 : 50);
+  cluster.change("n5", setRole("blocked"));
+  assert.deepEqual([cluster.value.role, cluster.counted("murmur_fields_raised_total")], ["blocked", 1]);
+});
+
 test("a field is not raised once a later write has replaced its value, even if no replica remembers the order", () => {
   const cluster = withBrokenLink("map", setRole("guest"));
   cluster.network.distanceMs = (from) => (from === "n3" ? 300 : 0);
