@@ -14,7 +14,6 @@
  *
  * A put at a low level can still be cleared if the clear does not know that its clock is behind: if the put was
  * retried, if its node has a new disk or a clock that was set back, or if that node has never answered a ping in time.
- * The same holds if that node has restarted since, while the clear's stamp is still ahead of all clocks.
  */
 
 import { compareBytes, MalformedBytes, NO_BYTES } from "../../../util/bytes.js";
@@ -234,8 +233,7 @@ class ClearPath {
   private awaitClocks(stamp: Stamp, written: Written): void {
     const { deps } = this;
     // This node's ticks are above the stamp already, but its puts do not follow ticks that are ahead (commit-wait.ts).
-    if (stamp.timeUs >= deps.hybridClock.nowUs()) deps.hybridClock.stampOnTime(stamp.timeUs);
-    const behind = new Set(deps.peers.others.filter((node) => this.behindMs(node, stamp) > 0));
+    const behind = new Set([deps.self, ...deps.peers.others].filter((node) => this.behindMs(node, stamp) > 0));
     if (behind.size === 0) return this.done(written);
     const calls = new ReplicaCalls(deps, this.time.remainingMs, () => {
       calls.finish();

@@ -4,6 +4,8 @@
  *
  * The hybrid clock would not do: it forgets in a restart the stamps that it has only received, and those may be ahead of this
  * node's wall clock. So the bound is written to disk before any cell that exceeds it.
+ *
+ * The bound also covers each clear that has raised this node's clock, so that its puts stay above that clear after a restart.
  */
 import { Reader, Writer } from "../../../util/bytes.js";
 import type { Limits } from "../../config/limits.js";
@@ -20,6 +22,8 @@ export class CellStamps {
   private highestUs: number;
   /** The highest bound that is stored or about to be. */
   private storedUs: number;
+  /** The time of a stamp that was stored before this start, and is not below any clear that was kept. */
+  readonly foundUs: number;
 
   constructor(
     private readonly world: Pick<World, "clock" | "storage">,
@@ -28,6 +32,7 @@ export class CellStamps {
     const record = readOwnRecord(world.storage, RECORD_KEY);
     this.storedUs = record === undefined ? 0 : new Reader(record).u53();
     this.highestUs = this.storedUs;
+    this.foundUs = this.storedUs - STEP_US;
   }
 
   /** No stored cell has a later stamp, but for those from a clock that was wrong. */
@@ -44,10 +49,20 @@ export class CellStamps {
   beforeCommit(stamp: Stamp | undefined): void {
     if (stamp === undefined || stamp.timeUs > this.latestTrustedUs) return;
     this.highestUs = Math.max(this.boundUs, stamp.timeUs);
-    if (stamp.timeUs <= this.storedUs) return;
-    this.storedUs = this.highestUs + STEP_US;
+    if (stamp.timeUs > this.storedUs) this.store(() => {});
+  }
+
+  /** Stores a bound from which the next start finds at least the time of a clear. That time must be sane. */
+  keepClear(timeUs: number, onDone: (isKept: boolean) => void): void {
+    this.highestUs = Math.max(this.boundUs, timeUs);
+    this.store(onDone);
+  }
+
+  private store(onDone: (isStored: boolean) => void): void {
+    this.storedUs = Math.max(this.storedUs, this.highestUs + STEP_US);
     this.world.storage.commit([ownRecord(RECORD_KEY, new Writer(8).u53(this.storedUs).finish())], (error) => {
       if (error !== undefined) this.storedUs = 0;
+      onDone(error === undefined);
     });
   }
 

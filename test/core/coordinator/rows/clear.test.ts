@@ -218,6 +218,44 @@ test("a clear through a node that was killed is survived by that node's put at O
   assert.equal(queue.sorts("n1", "ALL"), "a");
 });
 
+const CAUSES_OF_LEAD: Readonly<Record<string, (queue: Queue, coordinator: string) => void>> = {
+  "its node was killed": (queue, coordinator) => {
+    queue.put(coordinator, "y");
+    queue.cluster.crash(coordinator);
+    queue.cluster.start(coordinator);
+    queue.cluster.run(100);
+  },
+  "a cell is from the future": (queue, coordinator) => queue.put(coordinator, "y", "ALL", queue.stamped(5000)),
+};
+
+for (const [cause, putAhead] of Object.entries(CAUSES_OF_LEAD)) {
+  test(`a clear is survived by a put at ONE through a node that has restarted since, although ${cause}`, () => {
+    for (const isOwn of [true, false]) {
+      const queue = new Queue({ nodes: 4 });
+      const { cluster } = queue;
+      cluster.run(2000);
+      queue.put("n1", "x");
+      const stranger = cluster.ids.find((node) => queue.stored(node).length === 0) as string;
+      const [lacking, ...others] = cluster.ids.filter((node) => node !== stranger);
+      const coordinator = isOwn ? stranger : (others[0] as string);
+      putAhead(queue, coordinator);
+
+      const { depart } = cluster.network;
+      loseMerges(cluster, lacking as string);
+      queue.clear(coordinator, undefined, undefined, { timeoutMs: 500 });
+      cluster.crash(stranger);
+      cluster.start(stranger);
+      cluster.run(100);
+      cluster.network.depart = depart;
+      for (const node of others) loseMerges(cluster, node);
+      queue.put(stranger, "a", "ONE");
+      cluster.network.depart = depart;
+      cluster.run(10_000);
+      assert.equal(queue.sorts("n1", "ALL"), "a");
+    }
+  });
+}
+
 test("a retry leaves a clear that has followed its first attempt, although a replica has missed that attempt", () => {
   const queue = new Queue({ limits: NO_REPAIR });
   const { cluster } = queue;
