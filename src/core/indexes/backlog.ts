@@ -10,8 +10,9 @@
  * So each record has all its entries, or an item. A query looks at both, and misses nothing, also after a crash.
  *
  * The backlog is bounded. While it fills up, the writers of its records get their responses later and later. When it is
- * full, they wait until it has room again, and the node begins no further request with a long array. As a replica it
- * refuses those only a good deal later, because they may have been applied elsewhere, and so are not simply sent again.
+ * full, they wait for room as long as their timeouts allow, and the node begins no further request with a long array. As a
+ * replica it refuses those only a good deal later, because they may have been applied elsewhere, and so are not simply sent
+ * again.
  *
  * A delete neither waits nor needs disk space: where its former state cannot be kept, the walk over the index finds its
  * entries (index-walk.ts).
@@ -46,7 +47,7 @@ const storedItem = struct({ entries: u53, bytes: u53, former: list(bytes) });
 
 export interface BacklogDeps {
   readonly storage: Pick<Storage, "latest" | "scan" | "claimRoom">;
-  readonly clock: Pick<Clock, "after">;
+  readonly clock: Pick<Clock, "after" | "nowMs">;
   readonly indexEntries: Pick<IndexEntries, "statesOf" | "valuesInStates" | "costOfArrays" | "costOfNewArrays">;
   /** Some entries of a bucket that no value has are left to its walks. Returns the writes that remember this. */
   readonly onLeftToWalks: (bucket: string) => readonly Write[];
@@ -54,6 +55,11 @@ export interface BacklogDeps {
   readonly onItem: (bucket: string) => readonly Write[];
   /** An item has become durable. */
   readonly onWork: () => void;
+}
+
+/** The longest wait of a response whose caller has this time left. A write that is stored must not time out by it. */
+export function waitMsMaxOf(remainingMs: number): number {
+  return Math.max(0, remainingMs / 2);
 }
 
 export class BacklogItem {
@@ -155,16 +161,21 @@ export class Backlog {
     return this.deps.indexEntries.costOfNewArrays(storageKey, state) > LIGHT_COST_MAX;
   }
 
-  /** Calls `respond` for a write that is durable: at once, or later if it has added to a backlog that fills up. */
-  pace(storageKey: Uint8Array, respond: () => void): void {
-    const delayMs = this.itemOf(storageKey)?.hasAdditions ? this.delayMs : 0;
-    if (delayMs > 0) this.deps.clock.after(delayMs, () => this.awaitRoom(respond));
-    else respond();
+  /** Calls `respond` for writes that have ended: at once, or later if one has added to a backlog that fills up. */
+  pace(writes: readonly { readonly storageKey: Uint8Array }[], deadlineMs: number, respond: () => void): void {
+    const { delayMs } = this;
+    if (delayMs === 0 || !writes.some(({ storageKey }) => this.itemOf(storageKey)?.hasAdditions)) return respond();
+    const { clock } = this.deps;
+    const waitMsMax = waitMsMaxOf(deadlineMs - clock.nowMs());
+    const untilMs = clock.nowMs() + waitMsMax;
+    clock.after(Math.min(delayMs, waitMsMax), () => this.awaitRoom(untilMs, respond));
   }
 
   /** A fixed delay alone would not stop a writer whose requests bring more entries than the job writes in that time. */
-  private awaitRoom(respond: () => void): void {
-    if (this.isFull) this.deps.clock.after(ROOM_POLL_MS, () => this.awaitRoom(respond));
+  private awaitRoom(untilMs: number, respond: () => void): void {
+    const { clock } = this.deps;
+    if (clock.nowMs() + ROOM_POLL_MS > untilMs) return respond();
+    if (this.isFull) clock.after(ROOM_POLL_MS, () => this.awaitRoom(untilMs, respond));
     else respond();
   }
 

@@ -309,7 +309,7 @@ test("a write that has filled it waits until the backlog has room", (context) =>
   const cluster = withTightDisks(new IndexedCluster({ nodes: 1 }).build(["ids[]"]));
   const outcomes: boolean[] = [];
   const relieveDelay = press(context, 0.5);
-  cluster.member("n1").write({ ...putOf("a", group(100)), timeoutMs: 10_000 }, ({ ok }) => outcomes.push(ok));
+  cluster.member("n1").write({ ...putOf("a", group(100)), timeoutMs: 20_000 }, ({ ok }) => outcomes.push(ok));
   cluster.run(100);
   relieveDelay();
 
@@ -319,6 +319,42 @@ test("a write that has filled it waits until the backlog has room", (context) =>
   relieve();
   cluster.run(100);
   assert.deepEqual(outcomes, [true]);
+});
+
+test("a backlog delays no write beyond its timeout", (context) => {
+  for (const settings of Object.values(KINDS)) {
+    const cluster = withTightDisks(new IndexedCluster({}, settings).build(["ids[]"]));
+    const large = group(LONG_ON_TIGHT_DISK);
+    cluster.put("a", large);
+    const relieve = press(context, 0.9);
+    const begunMs = cluster.clock.nowMs();
+    assert.ok(cluster.write("n1", { ...putOf("b", large), timeoutMs: 500 }).ok);
+    assert.ok(cluster.clock.nowMs() - begunMs >= 200, "the write is still delayed");
+
+    // The backlog becomes full after this write has begun.
+    const outcome = cluster.outcomeOf<{ ok: boolean }>((done) => {
+      cluster.member("n1").write(putOf("c", large), done);
+      cluster.run(100);
+      relieve();
+      press(context, 1.2);
+    });
+    assert.ok(outcome.ok);
+    context.mock.restoreAll();
+  }
+});
+
+test("a short array is not delayed with a long one that arrives beside it", (context) => {
+  const cluster = withTightDisks(new IndexedCluster({}).build(["ids[]"]));
+  cluster.put("a", group(LONG_ON_TIGHT_DISK));
+  press(context, 0.9);
+  const ended: string[] = [];
+  const write = (key: string, length: number) =>
+    cluster.member("n1").write(putOf(key, group(length)), ({ ok }) => ok && ended.push(key));
+  write("before", 3);
+  write("long", LONG_ON_TIGHT_DISK);
+  write("after", 3);
+  cluster.run(100);
+  assert.deepEqual(ended.toSorted(), ["after", "before"]);
 });
 
 test("replicas with an overfull backlog refuse new long arrays, but let transactions end and delete", (context) => {
