@@ -1,77 +1,58 @@
 /**
- * Starts and ends the process of a merge function (process.ts).
+ * Starts and ends the process of a merge function (process.ts), through a thread of the node (relay.ts).
  *
- * A thread of the node would not do. V8 aborts the whole process if one allocation takes a thread far beyond its heap's
- * limit, that limit does not cover buffers, and the node's `--max-old-space-size` replaces it.
+ * The function cannot run in a thread of the node. V8 aborts the whole process if one allocation takes a thread far beyond
+ * its heap's limit, that limit does not cover buffers, and the node's `--max-old-space-size` replaces it.
  */
-import { type ChildProcess, fork } from "node:child_process";
-import type { Socket } from "node:net";
+import type { WorkerOptions } from "node:worker_threads";
 import { LateFile } from "../../machine/system/late-file.js";
-import { onOwnMessage } from "../../machine/system/own-messages.js";
-import type { ThreadListener } from "../../machine/system/threads.js";
+import { ThreadFile, type ThreadListener } from "../../machine/system/threads.js";
 import type { StartedCode } from "../../machine/system/user-code-thread.js";
-import { leaveDeletedDirectory } from "../../machine/system/working-directory.js";
-import { messageOf } from "../../util/text.js";
-import { isProcessMessage, type MergeProcessOptions, type ProcessMessage, type TimedReply } from "./messages.js";
+import { lastingCopy } from "../../util/bytes.js";
+import {
+  isProcessMessage,
+  type MergeProcessOptions,
+  type ProcessMessage,
+  type RelayOrder,
+  type TimedReply,
+  type TimedRequest,
+} from "./messages.js";
 
-const PROCESS_URL = new URL("./process.js", import.meta.url);
-const FILES = [PROCESS_URL, new URL("./worker.js", import.meta.url)].map((url) => new LateFile(url));
+const PROCESS_FILES = [new URL("./process.js", import.meta.url), new URL("./worker.js", import.meta.url)].map(
+  (url) => new LateFile(url),
+);
+const RELAY = new ThreadFile(new URL("./relay.js", import.meta.url), isProcessMessage, () => {
+  for (const file of PROCESS_FILES) file.checkRelease();
+});
 
 /** Never throws. If the process cannot start, `onEnd` is called soon after. */
 export function startMergeProcess(
   options: MergeProcessOptions,
   listener: ThreadListener<TimedReply>,
 ): StartedCode | undefined {
-  let isOver = false;
-  const onEnd = (reason: string): void => {
-    if (isOver) return;
-    isOver = true;
-    listener.onEnd(reason);
-  };
-  const onError = (error: unknown): void => onEnd(`its process cannot start: ${messageOf(error)}`);
-
-  let child: ChildProcess;
-  try {
-    child = forked(options);
-  } catch (error) {
-    setImmediate(onError, error);
-    return undefined;
-  }
-  child.on("error", onError);
-  if (child.pid === undefined) return undefined;
-
-  // Unlike "exit", this event comes after the last message.
-  child.on("close", (code, signal) => {
-    const cause = signal === "SIGABRT" ? ", probably for a lack of memory (mergeHeapBytesMax)" : "";
-    onEnd(`its process ended with ${signal ?? `exit code ${code}`}${cause}`);
+  const relay = RELAY.start<ProcessMessage>(relayOptionsOf(options), {
+    onMessage: (message) => (message.kind === "ended" ? listener.onEnd(message.reason) : listener.onMessage(message)),
+    onEnd: (reason) => listener.onEnd(reason),
   });
-  onOwnMessage(child, isProcessMessage, (message: ProcessMessage) => {
-    if (message.kind === "ended") onEnd(message.reason);
-    else listener.onMessage(message);
-  });
-  // The output of the function goes to stderr, because stdout is for data.
-  const outputs = [child.stdout, child.stderr] as Socket[];
-  for (const output of outputs) output.on("data", (chunk) => process.stderr.write(chunk));
+  if (relay === undefined) return undefined;
 
   return {
-    // If the process is gone, "close" reports that.
-    postMessage: (request) => child.send(request as object, () => {}),
-    terminate: async () => child.kill("SIGKILL"),
-    unref: () => {
-      for (const handle of [child, child.channel, ...outputs]) handle?.unref();
+    postMessage({ request, msMax }: TimedRequest) {
+      // A stored value is often a view of a larger buffer, and all of that would be copied to the thread.
+      const contents = request.contents.map(({ contentType, value }) => ({ contentType, value: lastingCopy(value) }));
+      const buffers = contents.map(({ value }) => value.buffer as ArrayBuffer);
+      relay.postMessage({ request: { ...request, contents }, msMax } satisfies RelayOrder, buffers);
     },
+    // The thread ends by itself, after it has collected the exit status of its process.
+    terminate: async () => relay.postMessage("stop" satisfies RelayOrder),
+    unref: () => relay.unref(),
   };
 }
 
-function forked(options: MergeProcessOptions): ChildProcess {
-  for (const file of FILES) file.checkRelease();
-  leaveDeletedDirectory();
+function relayOptionsOf(workerData: MergeProcessOptions): WorkerOptions {
   // The node's options would replace the limit of the heap. The other variables give the time zone and the locale.
   const { NODE_OPTIONS: _options, WATCH_REPORT_DEPENDENCIES: _watch, ...env } = process.env;
-  return fork(PROCESS_URL, [JSON.stringify(options)], {
-    env,
-    execArgv: [],
-    serialization: "advanced",
-    stdio: ["ignore", "pipe", "pipe", "ipc"],
-  });
+  // Only a thread with the node's arguments hands the limits of `--permission` on to its process.
+  const execArgv = process.permission === undefined ? { execArgv: [] } : {};
+  return { workerData, env, ...execArgv, resourceLimits: { maxYoungGenerationSizeMb: 8 } };
 }

@@ -28,6 +28,9 @@ export interface TimedRequest {
   readonly msMax: number;
 }
 
+/** What the node tells the thread that talks with the process. */
+export type RelayOrder = TimedRequest | "stop";
+
 /** The function's reply, or the process's word that there was none in time. */
 export type TimedReply = MergeReply | { readonly kind: "late" };
 

@@ -2,8 +2,7 @@
  * The process of a merge function: see merge-process.ts. The function runs in a thread (worker.ts), so that this thread
  * can always end the process: when it takes too much memory, and when the node is gone.
  *
- * The function's time is measured here. Large siblings need many passes of the node's event loop to get through the pipe,
- * so a busy node would take its own delay for that of the function.
+ * The function's time is measured here, so that the way of large siblings through the pipe does not count.
  */
 import { Worker } from "node:worker_threads";
 import { onOwnMessage } from "../../machine/system/own-messages.js";

@@ -1,7 +1,7 @@
 /** Merge functions of users: their arguments and results, and that no function can block a node. */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
@@ -247,6 +247,23 @@ test("the time that a busy node takes to hand over large siblings does not count
   const sibling = { contentType: "application/octet-stream", value: new Uint8Array(1_000_000) };
   const merging = opened.merge([sibling, sibling]);
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, mergeMsMax + 1);
+  assert.equal((await merging)?.value.length, sibling.value.length, opened.warnings.join());
+});
+
+test("large siblings reach the function without further passes of the node's event loop", async (context) => {
+  const mark = join(folder, "reached");
+  const opened = await open(
+    "marks.js",
+    `import { writeFileSync } from "node:fs";
+    export default ([first]) => (writeFileSync(${JSON.stringify(mark)}, ""), first);`,
+  );
+  context.after(() => opened.close());
+  const sibling = { contentType: "application/octet-stream", value: new Uint8Array(1_000_000) };
+  const merging = opened.merge([sibling, sibling]);
+  const untilMs = performance.now() + PATIENT.mergeMsMax;
+  while (!existsSync(mark) && performance.now() < untilMs)
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
+  assert.ok(existsSync(mark));
   assert.equal((await merging)?.value.length, sibling.value.length, opened.warnings.join());
 });
 
