@@ -46,8 +46,9 @@ function withStaleReplica(keys = [HOT], options: Partial<SimClusterOptions> = {}
   const cluster = new BusyCluster(options);
   const [stale, second, third] = cluster.owners;
   cluster.network.partition([[stale], [second, third]]);
-  // Only a transaction of several keys does not go to their first replica.
-  assert.ok(cluster.transact(second, { writes: [...keys, "other"].map((key) => putOf(key, "first")) }).ok);
+  // Only a transaction of several keys with an id does not go to their first replica.
+  const writes = [...keys, "other"].map((key) => putOf(key, "first"));
+  assert.ok(cluster.transact(second, { writes, id: idOf(0), isFirst: true }).ok);
   cluster.run(30);
   cluster.network.heal();
   assert.ok(cluster.states().every(({ node }) => node !== stale));

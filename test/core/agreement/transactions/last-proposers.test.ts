@@ -81,15 +81,19 @@ function costIn(cluster: TransactionCluster, run: () => void) {
   return cost;
 }
 
-test("a coordinator proposes for idle keys itself, with an idempotency key or without", () => {
+test("a coordinator proposes for idle keys itself", () => {
   const scene = new Scene();
   const keys = scene.newKeys(10);
   for (const at of ["n2", "n1", "n3"]) assert.deepEqual(scene.commit(at, keys), { forwarded: 0, prepares: 0 });
-  const { writes } = scene.callOn(keys);
-  assert.deepEqual(
-    scene.costOf(() => scene.transact("n2", { writes })),
-    { forwarded: 0, prepares: 0 },
-  );
+});
+
+test("within a datacenter, transactions without an idempotency key take keys over only once writes get ids", () => {
+  const scene = new Scene();
+  const commit = () => scene.costOf(() => scene.transact("n2", { writes: scene.callOn(scene.newKeys(10)).writes }));
+  assert.ok(commit().forwarded > 0);
+  assert.ok(commit().forwarded > 0, "a write without an id may still be under way");
+  scene.run(1000);
+  assert.deepEqual(commit(), { forwarded: 0, prepares: 0 });
 });
 
 test("a key with a slot stays with its proposer", () => {
