@@ -2,8 +2,11 @@
  * Commands that read more exact keys than a usual transaction has, such as the MGET of a cache. They show no transaction
  * in part, but are no snapshot: see core/agreement/transactions/untorn-read.ts.
  *
- * They stand in no queue of a key, where they would hold up the writers at this node. Their lane keeps the order of their
- * connection instead. Only the replies of the steps are kept, so an EXISTS may read more than the budget holds.
+ * They stand in no queue of a key, where they would hold up the writers at this node. Their lane keeps them in order with
+ * the other commands of their connection. Among each other they run side by side, so each reads those keys again of which
+ * an earlier one has found a later version.
+ *
+ * Only the replies of the steps are kept, so an EXISTS may read more than the budget holds.
  */
 
 import type { UntornRead } from "../../core/agreement/transactions/untorn-read.js";
@@ -38,6 +41,12 @@ interface ReadKey {
   wasRead: boolean;
 }
 
+/** The time of the version that a read has shown of each key, by the key's id. */
+type Shown = ReadonlyMap<string, number>;
+
+/** What the large reads of a connection that are under way will show. One that fails shows nothing. */
+export type LargeReadsUnderWay = Set<Promise<Shown>>;
+
 export class LargeRead {
   private readonly keys: readonly ReadKey[];
   private readonly replies: Reply[];
@@ -60,19 +69,42 @@ export class LargeRead {
   }
 
   /** Resolves to the reply of each step. */
-  async run(): Promise<Reply[]> {
-    const targets = this.keys.map(({ target }) => target);
-    const mayLock = targets.length <= ATOMIC_KEYS_MAX;
-    const read = await new Promise<UntornRead>((done) => this.deps.edge.node.beginUntornRead(targets, mayLock, done));
+  async run(underWay: LargeReadsUnderWay): Promise<Reply[]> {
+    const reading = this.readAfter([...underWay]);
+    const shown = reading.catch((): Shown => new Map());
+    underWay.add(shown);
     try {
-      for (let round = read.nextRound(); round.kind !== "whole"; round = read.nextRound()) {
-        if (round.kind === "torn") throw TORN;
-        if (round.kind === "each") await this.readEach(read, round.indexes);
-        else await this.readTogether(read, round.indexes);
-      }
+      await reading;
       return this.replies;
     } catch (thrown) {
       throw lastingRefusal(thrown, this.account) ?? thrown;
+    } finally {
+      underWay.delete(shown);
+    }
+  }
+
+  private async readAfter(earlierReads: readonly Promise<Shown>[]): Promise<Shown> {
+    const targets = this.keys.map(({ target }) => target);
+    const mayLock = targets.length <= ATOMIC_KEYS_MAX;
+    const read = await new Promise<UntornRead>((done) => this.deps.edge.node.beginUntornRead(targets, mayLock, done));
+    await this.readUntilWhole(read);
+
+    const earlier = await Promise.all(earlierReads);
+    const isBehind = ({ id }: Target, index: number) =>
+      earlier.some((shown) => (shown.get(id) ?? 0) > read.versionUsOf(index));
+    const behind = targets.flatMap((target, index) => (isBehind(target, index) ? index : []));
+    if (behind.length > 0) {
+      read.readAgain(behind);
+      await this.readUntilWhole(read);
+    }
+    return new Map(targets.map(({ id }, index) => [id, read.versionUsOf(index)]));
+  }
+
+  private async readUntilWhole(read: UntornRead): Promise<void> {
+    for (let round = read.nextRound(); round.kind !== "whole"; round = read.nextRound()) {
+      if (round.kind === "torn") throw TORN;
+      if (round.kind === "each") await this.readEach(read, round.indexes);
+      else await this.readTogether(read, round.indexes);
     }
   }
 

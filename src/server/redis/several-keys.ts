@@ -18,9 +18,9 @@ export async function performOnSeveral(session: Session, plan: Plan, call: Comma
   const change: AtomicChange = { steps: plan.steps, targets: session.targetsOf(plan, call), watched: [] };
   const isAgreed = change.targets.every(({ kind }) => kind === "agreed");
   if (isAgreed && isLargeRead(session, change, call)) {
-    const { node, account } = session;
-    const read = new LargeRead(node, plan.steps, change.targets, account);
-    return joinReplies(plan, await node.queue.countKeys(Math.min(plan.steps.length, STEPS_MAX), read.run()));
+    const { node, account, largeReads } = session;
+    const reading = new LargeRead(node, plan.steps, change.targets, account).run(largeReads);
+    return joinReplies(plan, await node.queue.countKeys(Math.min(plan.steps.length, STEPS_MAX), reading));
   }
   if (isAgreed && (plan.isAtomic || isMadeAtomic(session, change, call))) {
     return joinReplies(plan, (await session.changeAtomically(change, call)) as Reply[]);

@@ -95,6 +95,18 @@ export class UntornRead {
     key.isDue = false;
   }
 
+  /** The time of the last version that a key is known to have had. */
+  versionUsOf(index: number): number {
+    return (this.keys[index] as KeyProgress).versionUs;
+  }
+
+  /** Lets a read that is whole go on with a round of these keys. */
+  readAgain(indexes: readonly number[]): void {
+    for (const index of indexes) (this.keys[index] as KeyProgress).isDue = true;
+    this.newUs = 0;
+    this.snapshot = undefined;
+  }
+
   private together(keys: readonly KeyProgress[]): Round {
     this.snapshot = new Set(keys);
     return { kind: "together", indexes: keys.map(({ index }) => index) };
