@@ -139,6 +139,7 @@ class Starting {
   private access: OpenAccess | undefined;
   private isOver = false;
   private isClosing = false;
+  private hasMetOtherLayout = false;
   /** Stops the HTTP server, once it runs. It may be called more than once. */
   private stopServing: (onStopped: () => void) => void = (onStopped) => onStopped();
   /** Stops the HTTP server and the node, once they run. */
@@ -443,9 +444,15 @@ class Starting {
 
   /** A peer that has the cluster log was refused for its layout. A node that has stored nothing can join again. */
   private onOtherLayout(): void {
-    if (this.serving === undefined) return;
-    const isEmpty = this.serving.clusterLog?.state === undefined && !holdsRecords(this.storage as SqliteStorage);
-    if (this.rejoining.mayRejoin && isEmpty) this.clock.after(0, () => this.onFatal(MUST_REJOIN));
+    this.hasMetOtherLayout = true;
+    // A node that does not serve yet begins again at the verdict.
+    if (this.serving !== undefined && this.mustRejoin) this.clock.after(0, () => this.onFatal(MUST_REJOIN));
+  }
+
+  private get mustRejoin(): boolean {
+    if (!this.hasMetOtherLayout || !this.rejoining.mayRejoin) return false;
+    const storage = this.storage as SqliteStorage;
+    return (this.serving?.clusterLog?.state ?? readStateRecord(storage)) === undefined && !holdsRecords(storage);
   }
 
   /**
@@ -557,6 +564,8 @@ class Starting {
     if (isAboutRemoval(refusal)) {
       this.stopServing(() => {});
       noteRemoval(this.storage as SqliteStorage, peer, () => this.onFatal(removalText(this.options.id, peer)));
+    } else if (this.mustRejoin) {
+      this.onFatal(MUST_REJOIN);
     } else {
       this.onFatal(`${peer} refuses this node: ${field} is ${ours} here and ${theirs} there; ${remedyOf(refusal)}`);
     }
