@@ -75,10 +75,19 @@ test("a session asks the majority that has its write, after the bucket's level h
   }
 });
 
-test("a cookie that replaces one from before such a change stands for that one too", async () => {
+test("a cookie does not replace that of an overlapping request from before such a change", async () => {
   const later = { ...MIXED, undeclared: "LOCAL_QUORUM" };
   const first = await written(MIXED, "undeclared");
-  const second = await written(later, "orders", [first.cookie], keyInGroupOfKey("orders", "undeclared"));
-  assert.equal(second.name, first.name, "both keys are of one group");
-  assert.equal(await levelOfListing(later, "undeclared", [second.cookie]), "QUORUM");
+  const second = await written(later, "orders", [], keyInGroupOfKey("orders", "undeclared"));
+  const browser = new Map([first, second].map(({ name, cookie }) => [name, cookie]));
+  assert.equal(await levelOfListing(later, "undeclared", [...browser.values()]), "QUORUM");
+});
+
+test("any number of such changes gives a group one further cookie", async () => {
+  const browser = new Map<string | undefined, string>();
+  for (const created of ["a", "b", "c", "d"]) {
+    const { name, cookie } = await written({ ...MIXED, [created]: "LOCAL_QUORUM" }, "orders", [...browser.values()]);
+    browser.set(name, cookie);
+  }
+  assert.equal(browser.size, 2);
 });

@@ -5,6 +5,7 @@
  * a fixed set: one for each group of keys (token.ts), and one for all keys. Of two cookies with one name, a browser
  * keeps the one that arrives last. So a cookie says only that its keys are read at a quorum, and either of the two will do.
  * For that, the cookies of writes at other majorities, as in another datacenter, have other names.
+ * So have those from another division of the buckets (used-majorities.ts).
  */
 
 import { utf8, wordAt } from "../../util/bytes.js";
@@ -38,7 +39,7 @@ export class CookieOfWrites {
     // Browsers count whole seconds.
     const maxAgeMs = 1000 * Math.ceil(this.ttlMs / 1000);
     const { untilMs } = keys;
-    // This cookie may replace one from another division of the buckets, which only the whole session knows.
+    // The whole session has one mark for all further divisions of the buckets, so they do not each add names.
     const majorities = this.majorities.live.map((own) => ({ ...(keys.majorities.entryOf(own) ?? own), untilMs }));
     const suffix = suffixOf(majorities);
     if (writtenGroups.size > 1)
@@ -49,6 +50,6 @@ export class CookieOfWrites {
 
 function suffixOf(majorities: readonly Majority[]): string {
   if (areUsual(majorities)) return "";
-  const names = majorities.map(({ name, isOfLocalBuckets }) => `${isOfLocalBuckets} ${name}`);
+  const names = majorities.map(({ name, isOfLocalBuckets, division }) => `${isOfLocalBuckets} ${division} ${name}`);
   return `-${wordAt(hash128(HASH_SEED, utf8(names.sort().join())), 0).toString(36)}`;
 }
