@@ -31,8 +31,14 @@ export interface TimedRequest {
 /** What the node tells the thread that talks with the process. */
 export type RelayOrder = TimedRequest | "stop";
 
+/** How a merge has spent its time. The process adds the first number, and the relay the second. */
+interface MergeTimes {
+  readonly workMs?: number;
+  readonly transitMs?: number;
+}
+
 /** The function's reply, or the process's word that there was none in time. */
-export type TimedReply = MergeReply | { readonly kind: "late" };
+export type TimedReply = (MergeReply | { readonly kind: "late" }) & MergeTimes;
 
 /** A process that ends itself says why. */
 export type ProcessMessage = TimedReply | { readonly kind: "ended"; readonly reason: string };

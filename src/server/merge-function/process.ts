@@ -8,7 +8,13 @@ import { Worker } from "node:worker_threads";
 import { onOwnMessage } from "../../machine/system/own-messages.js";
 import "../../machine/system/process-guards.js";
 import { messageOf } from "../../util/text.js";
-import { isMergeReply, type MergeProcessOptions, type ProcessMessage, type TimedRequest } from "./messages.js";
+import {
+  isMergeReply,
+  type MergeProcessOptions,
+  type MergeReply,
+  type ProcessMessage,
+  type TimedRequest,
+} from "./messages.js";
 
 const MIB = 1024 * 1024;
 /**
@@ -66,17 +72,19 @@ worker.on("exit", () => endFor("its thread ended"));
 setInterval(checkMemory, IDLE_CHECK_MS);
 let busyChecks = setInterval(checkMemory, BUSY_CHECK_MS);
 let deadline: NodeJS.Timeout | undefined;
+let beganMs = 0;
 process.on("message", ({ request, msMax }: TimedRequest) => {
   busyChecks = setInterval(checkMemory, BUSY_CHECK_MS);
   worker.postMessage(request);
+  beganMs = performance.now();
   // If only this thread has stood still, the reply is there already, and is read before the immediate.
   const timer = setTimeout(() => setImmediate(() => deadline === timer && send({ kind: "late" })), msMax);
   deadline = timer;
 });
-onOwnMessage(worker, isMergeReply, (reply: ProcessMessage) => {
+onOwnMessage(worker, isMergeReply, (reply: MergeReply) => {
   clearInterval(busyChecks);
   clearTimeout(deadline);
   deadline = undefined;
   checkMemory();
-  send(reply);
+  send({ ...reply, workMs: performance.now() - beganMs });
 });

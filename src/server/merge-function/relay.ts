@@ -42,13 +42,18 @@ function start(): void {
     const cause = signal === "SIGABRT" ? ", probably for a lack of memory (mergeHeapBytesMax)" : "";
     endFor(`its process ended with ${signal ?? `exit code ${code}`}${cause}`);
   });
-  onOwnMessage(child, isProcessMessage, send);
+  let sentMs = 0;
+  onOwnMessage(child, isProcessMessage, (message: ProcessMessage) => {
+    if (message.kind === "ended") return send(message);
+    send({ ...message, transitMs: performance.now() - sentMs - (message.workMs ?? 0) });
+  });
 
   // The output of the function goes to stderr, because stdout is for data.
   const outputs = [child.stdout, child.stderr] as Socket[];
   for (const output of outputs) output.pipe(process.stderr);
 
   port?.on("message", (order: RelayOrder) => {
+    sentMs = performance.now();
     // If the process is gone, "close" reports that.
     if (order !== "stop") return void child.send(order, () => {});
     child.kill("SIGKILL");

@@ -26,7 +26,9 @@ type OnMerged = (content: Content | undefined) => void;
 interface MergeCall {
   readonly order: MergeRequest;
   readonly onMerged: OnMerged;
-  /** Ends the wait in the queue. */
+  /** When the call was queued, by `queueClockMs`. */
+  readonly queuedMs: number;
+  /** Ends the wait for a process that is still starting. */
   readonly timer: NodeJS.Timeout;
 }
 
@@ -40,6 +42,9 @@ const WARNING_INTERVAL_MS = 10_000;
 
 /**
  * One merge function and its thread. It merges one key at a time; further calls wait in a queue.
+ *
+ * The time that siblings spend in the pipe does not count as waiting, because for large ones it is several times the
+ * function's own. It is only known from the reply, so that is when calls are ended that have waited too long.
  *
  * A call that takes too long ends the thread, because nothing else can stop an endless loop. A new thread is started
  * after a pause, which doubles as long as the function fails. Otherwise a function that always hangs would cost a
@@ -61,6 +66,8 @@ class Merger {
   private couldStart = true;
   private running: MergeCall | undefined;
   private readonly queue: MergeCall[] = [];
+  /** The time that all merges so far have spent in the pipe. */
+  private transitMs = 0;
   /** The pause before the next start. */
   private startTimer: NodeJS.Timeout | undefined;
   private restarts = 0;
@@ -82,8 +89,8 @@ class Merger {
   merge(order: MergeRequest, onMerged: OnMerged): void {
     const { limits } = this.host;
     if (!this.thread.isStarted || this.queue.length >= limits.mergesPendingMax) return this.end(onMerged, "busy");
-    const timer = setTimeout(() => this.onWaited(call), limits.mergeMsMax);
-    const call: MergeCall = { order, onMerged, timer };
+    const timer = setTimeout(() => this.running === undefined && this.onWaited(call), limits.mergeMsMax);
+    const call: MergeCall = { order, onMerged, queuedMs: this.queueClockMs(), timer };
     this.queue.push(call);
     this.next();
   }
@@ -120,8 +127,21 @@ class Merger {
     this.restarts = 0;
     if (message.kind === "failed") this.warn(message.sentence);
     const content = message.kind === "merged" ? this.withinLimit(message.content) : undefined;
-    this.endCall(call, content === undefined ? "failed" : "merged", content);
+    this.transitMs += message.transitMs ?? 0;
+    const overdue = this.takeOverdue();
     this.next();
+    this.endCall(call, content === undefined ? "failed" : "merged", content);
+    for (const each of overdue) this.endCall(each, "busy");
+  }
+
+  private queueClockMs(): number {
+    return performance.now() - this.transitMs;
+  }
+
+  private takeOverdue(): MergeCall[] {
+    const oldestMs = this.queueClockMs() - this.host.limits.mergeMsMax;
+    const kept = this.queue.findIndex(({ queuedMs }) => queuedMs > oldestMs);
+    return this.queue.splice(0, kept === -1 ? this.queue.length : kept);
   }
 
   private withinLimit({ contentType, value }: Content): Content | undefined {

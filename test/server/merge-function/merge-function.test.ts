@@ -267,6 +267,27 @@ test("large siblings reach the function without further passes of the node's eve
   assert.equal((await merging)?.value.length, sibling.value.length, opened.warnings.join());
 });
 
+test("calls wait for the time of the function, and not for that of the way to it", async (context) => {
+  const mergeMsMax = 600;
+  const text = `export default ([{ value: [workMs] }]) => {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, workMs);
+    return process.pid;
+  };`;
+  const opened = await open("waits.js", text, { mergeMsMax });
+  context.after(() => opened.close());
+  const taking = (ms: number) => opened.merge([json([ms]), json([0])]);
+  const pid = Number(textOf(await taking(0)));
+
+  // A stopped process takes nothing from its pipe.
+  process.kill(pid, "SIGSTOP");
+  const delayed = [taking(0), taking(0)];
+  setTimeout(() => process.kill(pid, "SIGCONT"), mergeMsMax + 1);
+  assert.deepEqual((await Promise.all(delayed)).map(textOf), [`${pid}`, `${pid}`]);
+
+  const slow = await Promise.all([1, 2, 3].map(() => taking(mergeMsMax / 2 + 10)));
+  assert.equal(slow[2], undefined);
+});
+
 test("the queue is limited, and calls that wait when the node stops get no merged value", async () => {
   const never = "export default () => new Promise(() => {});";
   const opened = await open("never.js", never, { ...PATIENT, mergesPendingMax: 2 });
