@@ -203,6 +203,15 @@ test("with partial: false, one failure fails the whole batch, with the highest s
   assert.match(String(both.json.detail), /^2 of 2 items failed, such as results\[1\]: /);
 });
 
+test("with partial: false, no write is applied if the local level of a read is refused", async (context) => {
+  const refusal = { ...failure("bad-level"), level: "LOCAL_QUORUM", mayHaveApplied: false } as const;
+  context.mock.method(edge.store, "localReadRefusal", () => refusal);
+  const items = { reads: [{ bucket: "users", key: "a" }], writes: [{ bucket: "users", key: "b", value: "" }] };
+  const { status, json } = await post({ ...items, partial: false });
+  assert.deepEqual([status, json.level, json.mayHaveApplied, edge.store.writes], [400, "LOCAL_QUORUM", false, []]);
+  assert.equal((await post(items)).status, 200);
+});
+
 test("a mistake is refused with its place, and no item is carried out", async () => {
   const read = { bucket: "users", key: "a" };
   const write = { ...read, value: "" };
