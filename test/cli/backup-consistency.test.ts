@@ -27,6 +27,7 @@ const TOO_FEW = /fewer than half of their replicas: those of n2, n3/;
 class Site {
   readonly stores = new ArchivedCluster("1d");
   isAnswering = true;
+  isReady = true;
   holdId = "a";
   awaited: string[] = [];
   failures: string[] = [];
@@ -84,7 +85,8 @@ class Site {
         held: false,
         awaited: this.awaited,
       };
-      response.writeHead(200, { connection: "close" }).end(JSON.stringify(report));
+      const status = request.url === "/health/ready" && !this.isReady ? 503 : 200;
+      response.writeHead(status, { connection: "close" }).end(JSON.stringify(report));
     });
     await once(server.listen(0, "127.0.0.1"), "listening");
     context.after(() => server.close());
@@ -201,6 +203,10 @@ test("backups with different holds fail, and only their own option restores or e
   await assertPasses(site.export("users"));
 
   await assertPasses(site.restore("n1"), /if the other nodes are restored too/);
+  assert.doesNotMatch((await site.restore("n1")).stderr, /will refuse/);
+  site.isReady = false;
+  await assertPasses(site.restore("n1"), /no other node is ready, so this one will refuse a restored peer/);
+  assert.doesNotMatch((await site.restore("n1", "--allow-inconsistent")).stderr, /will refuse/);
   await site.stop();
   await assertRefused(site.restore("n1"), HALF);
 });

@@ -47,6 +47,10 @@ export interface Flaws {
   readonly notes?: ReadonlyMap<string, RestoredBackup>;
 }
 
+/** A node that is live but not ready may have kept its data, or may have been restored itself. */
+const NONE_READY_TEXT =
+  "but no other node is ready, so this one will refuse a restored peer whose backup does not fit its own; --allow-inconsistent prevents that";
+
 type CheckOptions = InconsistentOptions & { readonly force?: boolean };
 
 export async function checkBackups(chosen: ChosenBackups, named: Named, options: CheckOptions): Promise<Flaws> {
@@ -69,7 +73,11 @@ export async function checkBackups(chosen: ChosenBackups, named: Named, options:
     ...halfTransactionIn(risk),
   ];
   const withNotes = async () => ({ missing, risk, notes: await notesFor(chosen, named, options) });
-  if (await warnBesideRunningMembers([...gaps, ...reasons], named)) return withNotes();
+  if (await warnBesideRunningMembers([...gaps, ...reasons], named)) {
+    const flaws = await withNotes();
+    if (flaws.notes.size > 0) say(NONE_READY_TEXT);
+    return flaws;
+  }
 
   for (const gap of gaps) {
     if (options.force) say(`warning: ${gap}`);

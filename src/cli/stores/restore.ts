@@ -214,7 +214,7 @@ function finish(
     sayTokens(tokens);
     say("start the nodes together: each is ready when it has compared its records with the others");
     if (plans.some(({ note }) => note !== undefined))
-      say("restore the other nodes to the same time: nodes whose backups do not fit together refuse each other");
+      say("restore any further nodes to the same time: nodes whose backups do not fit together refuse each other");
   }
   return isComplete ? EXIT.ok : EXIT.failure;
 }
