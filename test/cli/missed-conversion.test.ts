@@ -6,6 +6,9 @@ import { after, test } from "node:test";
 import { copyChanges, withBackup } from "../../src/backup/backup-entries.js";
 import { NewBackup } from "../../src/backup/backup-folder.js";
 import { restoreNoteIn } from "../../src/backup/restore-note.js";
+import { partsAt } from "../../src/cli/stores/backup-fit.js";
+import { backupsInFolders } from "../../src/cli/stores/named-folders.js";
+import { notesOfDatacenter } from "../../src/cli/stores/restore-checks.js";
 import { misfitOf } from "../../src/core/membership/restored-backup.js";
 import { NEWEST_FORMAT } from "../../src/machine/storage/format.js";
 import { writeStore } from "../../src/machine/storage/open.js";
@@ -112,4 +115,11 @@ test("a restore of all nodes puts these writes on the member's shelf", async () 
 test("that member and the others refuse each other if each was restored from its own folder alone", async () => {
   const noteOf = async (n: number) => restoreNoteIn(join(await restore(dirs[n - 1] as string, `n${n}`), `n${n}`));
   assert.match(misfitOf(await noteOf(3), await noteOf(1))?.ours ?? "", /without the conversion/);
+});
+
+test("they do so too if each datacenter was restored from its own archives, but the others accept each other", () => {
+  const { dir, backups } = backupsInFolders(dirs) ?? assert.fail("the folders have backups");
+  const notes = notesOfDatacenter(partsAt(dir, backups, cluster.ids));
+  assert.match(misfitOf(notes.get(ABSENT), notes.get("n1"))?.ours ?? "", /without the conversion/);
+  assert.equal(misfitOf(notes.get("n2"), notes.get("n1")), undefined);
 });

@@ -171,6 +171,11 @@ export class PointInTime {
     return this.reach.clusterFolder;
   }
 
+  /** Whether other datacenters are restored by themselves, from archives that are not here. */
+  get isOfSomeDatacenters(): boolean {
+    return this.reach.elsewhere.length > 0;
+  }
+
   get nodeFolders(): string[] {
     return [...this.reach.nodeFolders.values()];
   }

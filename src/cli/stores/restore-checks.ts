@@ -111,9 +111,23 @@ async function notesFor(
   const noteOf = (part: Part) => ({
     ...momentOf(part, backups),
     layoutVersion: hasSeenAll || force ? undefined : part.layout?.version,
-    lastSwitch: hasSeenAll ? undefined : Math.max(0, ...part.passedSwitches.values().map(({ step }) => step)),
+    lastSwitch: hasSeenAll ? undefined : lastSwitchOf(part),
   });
   return new Map(parts.map((part) => [part.node, noteOf(part)]));
+}
+
+function lastSwitchOf({ passedSwitches }: Part): number {
+  return Math.max(0, ...passedSwitches.values().map(({ step }) => step));
+}
+
+/**
+ * The notes of a datacenter that is restored by itself from its archives. It may have been cut off while the others converted
+ * a bucket, and its lone writes cannot be shelved without their archives. Transactions and layouts fit, because all
+ * datacenters go back to one cut.
+ */
+export function notesOfDatacenter(parts: readonly Part[]): Map<string, RestoredBackup> {
+  const uncompared = { hasHadTransactions: false, hold: undefined, stopped: undefined, layoutVersion: undefined };
+  return new Map(parts.map((part) => [part.node, { ...uncompared, time: part.time, lastSwitch: lastSwitchOf(part) }]));
 }
 
 export async function checkPoint(

@@ -21,7 +21,7 @@ import { coversAllMembers, nodesIn, partsAt, restoredMembers, timeOf } from "./b
 import type { InconsistentOptions } from "./inconsistent.js";
 import { backupsInFolders, foldersAndNodes } from "./named-folders.js";
 import { openPointInTime, type PointInTime } from "./point-in-time.js";
-import { checkBackups, checkPoint, type Flaws, type Named } from "./restore-checks.js";
+import { checkBackups, checkPoint, type Flaws, type Named, notesOfDatacenter } from "./restore-checks.js";
 import { type ChosenParts, shelveLoneWrites } from "./restore-conversions.js";
 import { type BackupOfNode, checkClusterFile, sourceFor } from "./restore-file.js";
 import { keepRevocations, type RestoredTokens, sayTokens, type TokenSources } from "./restore-tokens.js";
@@ -94,7 +94,8 @@ async function choosePoint(dir: string, point: PointInTime, named: Named, option
   const flaws = await checkPoint(point, members, named, options);
   const ofAllNodes = { dir, backups, parts: partsAt(dir, backups, nodesIn(backups)) };
   const parts = ofAllNodes.parts.filter(({ node }) => nodes.includes(node));
-  return { sources, parts, ofAllNodes, ...flaws, differences };
+  const notes = notesOfDatacenter(point.isOfSomeDatacenters && !options.allowInconsistent ? parts : []);
+  return { sources, parts, ofAllNodes, ...flaws, notes, differences };
 }
 
 async function chooseBackups(
