@@ -48,7 +48,10 @@ const storedItem = struct({ entries: u53, bytes: u53, former: list(bytes) });
 export interface BacklogDeps {
   readonly storage: Pick<Storage, "latest" | "scan" | "claimRoom">;
   readonly clock: Pick<Clock, "after" | "nowMs">;
-  readonly indexEntries: Pick<IndexEntries, "statesOf" | "valuesInStates" | "costOfArrays" | "costOfNewArrays">;
+  readonly indexEntries: Pick<
+    IndexEntries,
+    "onArraysOf" | "statesOf" | "valuesInStates" | "costOfArrays" | "costOfNewArrays"
+  >;
   /** Some entries of a bucket that no value has are left to its walks. Returns the writes that remember this. */
   readonly onLeftToWalks: (bucket: string) => readonly Write[];
   /** Returns the writes that must be committed with an item of this bucket. */
@@ -150,15 +153,25 @@ export class Backlog {
     return item !== undefined && this.deps.storage.latest(item.key) !== undefined;
   }
 
+  /** Whether any write of this bucket may add to the backlog. */
+  concerns(bucket: string): boolean {
+    return this.deps.indexEntries.onArraysOf(bucket).length > 0;
+  }
+
   /** Whether the arrays of a value may add to the backlog. */
   isHeavy(storageKey: Uint8Array, content: Content): boolean {
     return this.deps.indexEntries.costOfArrays(storageKey, [content]) > LIGHT_COST_MAX;
   }
 
+  /** The same for the values that a state brings. */
+  isHeavyState(storageKey: Uint8Array, state: Uint8Array): boolean {
+    return this.deps.indexEntries.costOfNewArrays(storageKey, state) > LIGHT_COST_MAX;
+  }
+
   /** Whether the backlog is too full for the write of this state. */
   refuses(storageKey: Uint8Array, state: Uint8Array): boolean {
     if (!this.isFull || this.pressure < OVERFULL_PRESSURE || this.itemOf(storageKey) !== undefined) return false;
-    return this.deps.indexEntries.costOfNewArrays(storageKey, state) > LIGHT_COST_MAX;
+    return this.isHeavyState(storageKey, state);
   }
 
   /** Calls `respond` for writes that have ended: at once, or later if one has added to a backlog that fills up. */

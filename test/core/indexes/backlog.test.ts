@@ -344,8 +344,8 @@ test("a backlog delays no write beyond its timeout", (context) => {
 });
 
 test("a short array is not delayed with a long one that arrives beside it", (context) => {
+  // The coordinator has met no long array before.
   const cluster = withTightDisks(new IndexedCluster({}).build(["ids[]"]));
-  cluster.put("a", group(LONG_ON_TIGHT_DISK));
   press(context, 0.9);
   const ended: string[] = [];
   const write = (key: string, length: number) =>
@@ -355,6 +355,16 @@ test("a short array is not delayed with a long one that arrives beside it", (con
   write("after", 3);
   cluster.run(100);
   assert.deepEqual(ended.toSorted(), ["after", "before"]);
+});
+
+test("a short array is not delayed with the copies of long ones that were written at ONE", (context) => {
+  const cluster = withTightDisks(new IndexedCluster({}).build(["ids[]"]));
+  press(context, 0.9);
+  for (const key of ["a", "b"])
+    cluster.member("n1").write({ ...putOf(key, group(LONG_ON_TIGHT_DISK)), level: "ONE" }, () => {});
+  const begunMs = cluster.clock.nowMs();
+  cluster.put("short", group(3));
+  assert.ok(cluster.clock.nowMs() - begunMs < 100);
 });
 
 test("replicas with an overfull backlog refuse new long arrays, but let transactions end and delete", (context) => {
