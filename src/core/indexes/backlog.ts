@@ -75,6 +75,8 @@ export class BacklogItem {
   /** Whether the record's present values may have entries to write, and its former ones entries to remove. */
   hasAdditions = true;
   hasRemovals = true;
+  /** Whether the present values may have long arrays. Only their writers are slowed down. */
+  isHeavy = true;
   /** Whether some entries of the present values may be written. Then the next write must keep these among the former. */
   isBegun = true;
   /** The job's work on this item. It is given up when this field changes. */
@@ -177,7 +179,7 @@ export class Backlog {
   /** Calls `respond` for writes that have ended: at once, or later if one has added to a backlog that fills up. */
   pace(writes: readonly { readonly storageKey: Uint8Array }[], deadlineMs: number, respond: () => void): void {
     const { delayMs } = this;
-    if (delayMs === 0 || !writes.some(({ storageKey }) => this.itemOf(storageKey)?.hasAdditions)) return respond();
+    if (delayMs === 0 || !writes.some(({ storageKey }) => this.itemOf(storageKey)?.isHeavy)) return respond();
     const { clock } = this.deps;
     const waitMsMax = waitMsMaxOf(deadlineMs - clock.nowMs());
     const untilMs = clock.nowMs() + waitMsMax;
@@ -214,6 +216,7 @@ export class Backlog {
     item.pendingCommits++;
     item.isBegun = false;
     item.hasAdditions = entries > 0;
+    item.isHeavy = !isLight(write);
     item.hasRemovals = states.length > 0;
     this.resize(item, entries + (states.length > 0 ? formerEntries : 0), write.bytes);
     if (!keepsItem) batch.push(this.writeOf(item, states), ...this.deps.onItem(item.bucket));
@@ -228,13 +231,14 @@ export class Backlog {
   }
 
   /** The former states of an item after a write, or undefined if its own cannot be kept. */
-  private withFormer(earlier: readonly Uint8Array[], { former, entries }: DeferredWrite): Uint8Array[] | undefined {
+  private withFormer(earlier: readonly Uint8Array[], write: DeferredWrite): Uint8Array[] | undefined {
+    const { former } = write;
     if (former === undefined) return undefined;
     const states = [...earlier];
     for (const state of former) if (!states.some((other) => equalBytes(other, state))) states.push(state);
     if (states.length === earlier.length) return states;
-    // Deletes cannot be refused, so they must not fill the backlog.
-    if (entries === 0 && this.pressure > 0) return undefined;
+    // Deletes and short arrays are neither delayed nor refused, so they must not fill the backlog.
+    if (isLight(write) && this.pressure > 0) return undefined;
     const allBytes = bytesOf(states);
     const fits = allBytes <= FORMER_BYTES_MAX && this.deps.storage.claimRoom(allBytes - bytesOf(earlier));
     return fits ? states : undefined;
@@ -253,6 +257,7 @@ export class Backlog {
     item.isBegun = true;
     item.hasAdditions = true;
     item.hasRemovals = true;
+    item.isHeavy = true;
   }
 
   /**
@@ -330,6 +335,10 @@ export class Backlog {
 /** Throws StorageDamage or MalformedBytes. */
 function itemIn(key: Uint8Array, record: Uint8Array): TypeOf<typeof storedItem> {
   return storedItem.read(new Reader(stateOfRecord(key, record)));
+}
+
+function isLight({ storageKey, entries }: DeferredWrite): boolean {
+  return entries * costOfEntry(storageKey.length) <= LIGHT_COST_MAX;
 }
 
 function bytesOf(states: readonly Uint8Array[]): number {

@@ -367,6 +367,21 @@ test("a short array is not delayed with the copies of long ones that were writte
   assert.ok(cluster.clock.nowMs() - begunMs < 100);
 });
 
+test("a short array that replaces a long one is not delayed, and is found in its place", (context) => {
+  for (const settings of Object.values(KINDS)) {
+    const cluster = withTightDisks(new IndexedCluster({ nodes: 1 }, settings).build(["ids[]"]));
+    const first = cluster.put("a", group(LONG_ON_TIGHT_DISK));
+    cluster.awaitRightEntries();
+    const relieve = press(context, 0.9);
+    const begunMs = cluster.clock.nowMs();
+    cluster.put("a", group(3, 1000), { context: first });
+    assert.ok(cluster.clock.nowMs() - begunMs < 100);
+    assert.deepEqual([groupsOf(cluster, 0), groupsOf(cluster, 1000)], [[], ["a"]]);
+    relieve();
+    cluster.awaitRightEntries();
+  }
+});
+
 test("replicas with an overfull backlog refuse new long arrays, but let transactions end and delete", (context) => {
   const cluster = new IndexedCluster({}, { isAgreed: true }).build(["ids[]"]);
   const transact = (keys: readonly string[], json: unknown) => {
