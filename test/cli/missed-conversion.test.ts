@@ -9,7 +9,7 @@ import { restoreNoteIn } from "../../src/backup/restore-note.js";
 import { partsAt } from "../../src/cli/stores/backup-fit.js";
 import { backupsInFolders } from "../../src/cli/stores/named-folders.js";
 import { notesOfDatacenter } from "../../src/cli/stores/restore-checks.js";
-import { misfitOf } from "../../src/core/membership/restored-backup.js";
+import { misfitOf, restoredBackupIn } from "../../src/core/membership/restored-backup.js";
 import { NEWEST_FORMAT } from "../../src/machine/storage/format.js";
 import { writeStore } from "../../src/machine/storage/open.js";
 import { areEqual } from "../../src/sim/invariants.js";
@@ -121,5 +121,20 @@ test("they do so too if each datacenter was restored from its own archives, but 
   const { dir, backups } = backupsInFolders(dirs) ?? assert.fail("the folders have backups");
   const notes = notesOfDatacenter(partsAt(dir, backups, cluster.ids));
   assert.match(misfitOf(notes.get(ABSENT), notes.get("n1"))?.ours ?? "", /without the conversion/);
+  assert.equal(misfitOf(notes.get("n2"), notes.get("n1")), undefined);
+});
+
+test("they also refuse each other if that member has taken part in a later conversion", () => {
+  const { dir, backups } = backupsInFolders(dirs) ?? assert.fail("the folders have backups");
+  const later = { step: 1000, placement: 0, absent: ["n4"] };
+  const before = partsAt(dir, backups, cluster.ids);
+  // The member has learned of the first conversion by then, but has not yet compared that bucket.
+  const record = before[0]?.record;
+  const parts = before.map((part) => {
+    return { ...part, record, passedSwitches: new Map(part.passedSwitches).set("later", later) };
+  });
+  const notes = notesOfDatacenter(parts);
+  const misfit = misfitOf(restoredBackupIn(notes.get(ABSENT)), notes.get("n1"));
+  assert.match(`${misfit?.ours} ${misfit?.theirs}`, /without the conversion.*with the conversion/);
   assert.equal(misfitOf(notes.get("n2"), notes.get("n1")), undefined);
 });

@@ -64,7 +64,10 @@ function mayShareMoment({ hold }: Backup, node: string): boolean {
 }
 
 /** What a restored node compares with its peers, to find half transactions. */
-export function momentOf(part: Part, backups: readonly Backup[]): Omit<RestoredBackup, "layoutVersion" | "lastSwitch"> {
+export function momentOf(
+  part: Part,
+  backups: readonly Backup[],
+): Pick<RestoredBackup, "time" | "hasHadTransactions" | "hold" | "stopped"> {
   const { node, time, hasHadTransactions } = part;
   const backup = backupOfPart(backups, part);
   const stopped = stoppedPeriodIn(backup, node) ?? undefined;

@@ -11,7 +11,13 @@
 
 import { lackingReplicas } from "../../backup/archive/reach.js";
 import { type Backup, isUpTo } from "../../backup/backup-folder.js";
-import { type MissingRecords, missingRecordsOf, newestPart, type Part } from "../../backup/backup-parts.js";
+import {
+  type MissingRecords,
+  missingRecordsOf,
+  newestPart,
+  type Part,
+  partialSwitchesIn,
+} from "../../backup/backup-parts.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { RestoredBackup } from "../../core/membership/restored-backup.js";
 import { Cluster, expectedOf, RESPONSE_TIMEOUT_MS, urlOf } from "../connection/cluster.js";
@@ -111,13 +117,17 @@ async function notesFor(
   const noteOf = (part: Part) => ({
     ...momentOf(part, backups),
     layoutVersion: hasSeenAll || force ? undefined : part.layout?.version,
-    lastSwitch: hasSeenAll ? undefined : lastSwitchOf(part),
+    ...(hasSeenAll ? { lastSwitch: undefined, skippedSwitch: undefined } : switchesOf(part)),
   });
   return new Map(parts.map((part) => [part.node, noteOf(part)]));
 }
 
-function lastSwitchOf({ passedSwitches }: Part): number {
-  return Math.max(0, ...passedSwitches.values().map(({ step }) => step));
+function switchesOf({ record, passedSwitches }: Part): Pick<RestoredBackup, "lastSwitch" | "skippedSwitch"> {
+  const lastSwitch = Math.max(0, ...passedSwitches.values().map(({ step }) => step));
+  const skipped = partialSwitchesIn(record).flatMap(([bucket, { step }]) =>
+    step < lastSwitch && !passedSwitches.has(bucket) ? step : [],
+  );
+  return { lastSwitch, skippedSwitch: skipped.length === 0 ? 0 : Math.min(...skipped) };
 }
 
 /**
@@ -127,7 +137,7 @@ function lastSwitchOf({ passedSwitches }: Part): number {
  */
 export function notesOfDatacenter(parts: readonly Part[]): Map<string, RestoredBackup> {
   const uncompared = { hasHadTransactions: false, hold: undefined, stopped: undefined, layoutVersion: undefined };
-  return new Map(parts.map((part) => [part.node, { ...uncompared, time: part.time, lastSwitch: lastSwitchOf(part) }]));
+  return new Map(parts.map((part) => [part.node, { ...uncompared, time: part.time, ...switchesOf(part) }]));
 }
 
 export async function checkPoint(

@@ -26,6 +26,8 @@ export interface RestoredBackup {
    * the restore has seen all backups, and so could shelve what only those members had.
    */
   readonly lastSwitch: number | undefined;
+  /** The same of the first conversion before that one whose result the backup lacks, or 0. A member catches up bucket by bucket. */
+  readonly skippedSwitch: number | undefined;
 }
 
 /** The field by which a refusal names this difference. */
@@ -46,9 +48,13 @@ export function misfitOf(
   if ((ours.hasHadTransactions || theirs.hasHadTransactions) && !areOfOneMoment(ours, theirs))
     return told(({ hold }) => (hold === undefined ? "no hold" : `hold ${hold}`));
   if (differ(ours.layoutVersion, theirs.layoutVersion)) return told(({ layoutVersion }) => `layout ${layoutVersion}`);
-  if (!differ(ours.lastSwitch, theirs.lastSwitch)) return undefined;
+  const toldBy = (has: (backup: RestoredBackup) => boolean) =>
+    told((backup) => `${has(backup) ? "with" : "without"} the conversion of a bucket`);
   const latest = Math.max(ours.lastSwitch ?? 0, theirs.lastSwitch ?? 0);
-  return told(({ lastSwitch }) => `${lastSwitch === latest ? "with" : "without"} the conversion of a bucket`);
+  if (differ(ours.lastSwitch, theirs.lastSwitch)) return toldBy(({ lastSwitch }) => lastSwitch === latest);
+  if (!differ(ours.skippedSwitch, theirs.skippedSwitch)) return undefined;
+  const earliest = Math.min(ours.skippedSwitch || latest, theirs.skippedSwitch || latest);
+  return toldBy(({ skippedSwitch }) => skippedSwitch !== earliest);
 }
 
 function differ(one: number | undefined, other: number | undefined): boolean {
@@ -66,10 +72,9 @@ export function haveCommonMoment(periods: readonly StoppedPeriod[]): boolean {
 
 /** Reads the JSON of a file or of a peer. Its strings get into logs, so they must be names. */
 export function restoredBackupIn(parsed: unknown): RestoredBackup | undefined {
-  const { time, hasHadTransactions, hold, stopped, layoutVersion, lastSwitch } = Object(parsed) as Record<
-    string,
-    unknown
-  >;
+  const { time, hasHadTransactions, hold, stopped, layoutVersion, lastSwitch, skippedSwitch } = Object(
+    parsed,
+  ) as Record<string, unknown>;
   if (!isName(time)) return undefined;
   const { fromMs, toMs } = Object(stopped) as Record<string, unknown>;
   return {
@@ -79,6 +84,7 @@ export function restoredBackupIn(parsed: unknown): RestoredBackup | undefined {
     stopped: typeof fromMs === "number" && typeof toMs === "number" ? { fromMs, toMs } : undefined,
     layoutVersion: typeof layoutVersion === "number" ? layoutVersion : undefined,
     lastSwitch: typeof lastSwitch === "number" ? lastSwitch : undefined,
+    skippedSwitch: typeof skippedSwitch === "number" ? skippedSwitch : undefined,
   };
 }
 

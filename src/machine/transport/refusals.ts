@@ -78,7 +78,7 @@ const REMEDIES: Readonly<Record<string, string>> = {
     "`murmur certs` makes certificates that fit together, with `--new-ca` if the certificate authority has expired: copy its folders to all hosts",
   "node id": "start each node once, at the address that the cluster file has for it",
   [RESTORED_BACKUP]:
-    "these backups do not fit together, so stop all nodes, and run `murmur restore --replace` on each host with the folders of all hosts, or with an --at for which all hosts have a backup; its option --allow-inconsistent accepts the risk instead. If other nodes have kept their data, leave those alone, and restore only this node again with that option",
+    "these backups do not fit together, so stop all nodes, and run `murmur restore --replace` on each host with the folders or archives of all hosts, or with an --at for which all hosts have a backup; its option --allow-inconsistent accepts the risk instead. If other nodes have kept their data, leave those alone, and restore only this node again with that option",
 };
 
 export function remedyOf({ field }: Refusal): string {
