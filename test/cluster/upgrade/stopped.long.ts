@@ -13,11 +13,18 @@ import { murmur, temporaryFolder } from "../../cli/harness.js";
 import { Deadline, eventually } from "../../eventually.js";
 import { type OldCluster, startOldCluster } from "./old-cluster.js";
 import { bucketsOf, Program } from "./program.js";
-import { type Release, reasonToSkip } from "./releases.js";
+import { packageOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
 
 const ROUNDS = 3;
 /** So many callers make transactions, each one round trip behind the one before it. */
 const PAIRS = 8;
+
+/** How each node is stopped. The third goes first, and the other two keep hints for it and unfinished transactions. */
+type Endings = Readonly<Record<"n1" | "n2" | "n3", "drain" | "kill">>;
+const ENDINGS: readonly Endings[] = [
+  { n1: "kill", n2: "drain", n3: "kill" },
+  { n1: "drain", n2: "kill", n3: "drain" },
+];
 
 async function work(program: Program): Promise<void> {
   for (let round = 0; round < ROUNDS; round++) await program.round();
@@ -148,16 +155,16 @@ function bucketsIn(release: Release) {
   } as const;
 }
 
-async function stopAndStart(context: TestContext, release: Release, ending: "drain" | "kill"): Promise<void> {
+async function stopAndStart(context: TestContext, release: Release, endings: Endings): Promise<void> {
   const old = await startOldCluster(context, release, { buckets: bucketsIn(release), partitions: 8 });
   const { cluster, nodes } = old;
   const programs = ["shared", "single"].map((name) => new Program(old.oldClient(), name, release));
   for (const program of programs) await work(program);
   const checks = [await keepTokens(old.oldClient(), release)];
   // The first release has neither backups nor exports.
-  if (release.hasAgreement && ending === "drain") checks.push(await keepFiles(old));
+  if (release.hasAgreement) checks.push(await keepFiles(old));
 
-  await cluster[ending]("n3");
+  await cluster[endings.n3]("n3");
   const survivors = nodes.slice(0, 2);
   // Writes leave hints at once only when the survivors know that n3 is down.
   await eventually(async () => {
@@ -165,7 +172,7 @@ async function stopAndStart(context: TestContext, release: Release, ending: "dra
     return (await hintsAt(survivors)) > 0;
   });
   const acknowledged = release.hasTransactions ? await leaveTransactions(old) : undefined;
-  await Promise.all(survivors.map(({ id }) => cluster[ending](id)));
+  await Promise.all([cluster[endings.n1]("n1"), cluster[endings.n2]("n2")]);
 
   await cluster.heal();
   for (const node of nodes) node.launch = undefined;
@@ -186,10 +193,16 @@ async function stopAndStart(context: TestContext, release: Release, ending: "dra
   if (acknowledged !== undefined) await assertTransactionsFinished(db, cluster.urls, acknowledged);
 }
 
-export function testStoppedCluster(release: Release): void {
-  const options = { skip: reasonToSkip(release) ?? false, concurrency: 2 };
-  describe(`a cluster of the release ${release.commit}`, options, () => {
-    test("opens whole after an orderly stop", (context) => stopAndStart(context, release, "drain"));
-    test("opens whole after kill -9", (context) => stopAndStart(context, release, "kill"));
-  });
-}
+describe("a stopped cluster opens whole", { concurrency: 2 }, () => {
+  for (const [index, release] of RELEASES.entries()) {
+    const skip = reasonToSkip(release) ?? false;
+    // Compiling a release blocks this process, so it must be over before any node starts.
+    if (!skip) packageOf(release);
+    // Each cluster has stores of both endings. Only the last release also meets each ending in each role.
+    const usual = ENDINGS[index % ENDINGS.length] as Endings;
+    for (const endings of release === RELEASES.at(-1) ? ENDINGS : [usual]) {
+      const name = `that of ${release.commit}, after ${Object.values(endings).join(", ")}`;
+      test(name, { skip }, (context) => stopAndStart(context, release, endings));
+    }
+  }
+});

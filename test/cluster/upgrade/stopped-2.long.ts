@@ -1,5 +1,0 @@
-/** A third of all releases is stopped, and started with this one: see stopped.ts. */
-import { RELEASES } from "./releases.js";
-import { testStoppedCluster } from "./stopped.js";
-
-for (const release of RELEASES.filter((_, index) => index % 3 === 1)) testStoppedCluster(release);
