@@ -81,13 +81,15 @@ const ALONE = [
   "cluster/drill",
   "cluster/extremes/settings",
   "cluster/fuzz",
-  "cluster/hosts/",
   "cluster/https",
   "cluster/narrow-link",
   "cluster/torture",
-  "cluster/upgrade/",
+  "cluster/upgrade/releases",
+  "cluster/upgrade/stopped",
   "walkthroughs",
 ];
+/** Of the rest, these have the timeouts of users but need only about one core. So two of them run at a time. */
+const IN_PAIRS = ["cluster/hosts/", "cluster/upgrade/"];
 
 /** Windows has no groups of processes. There, the children of Node.js end with it unless they are detached. */
 const HAS_GROUPS = process.platform !== "win32";
@@ -243,12 +245,13 @@ function stagesOf(names: readonly string[]): { title: string; names: string[]; a
   ];
   const deterministic = beginningWith(DETERMINISTIC);
   const alone = beginningWith(ALONE);
-  const patient = beginningWith([...LONGEST, ""]).filter(
-    (name) => !deterministic.includes(name) && !alone.includes(name),
-  );
+  const paired = beginningWith(IN_PAIRS).filter((name) => !alone.includes(name));
+  const elsewhere = [...deterministic, ...alone, ...paired];
+  const patient = beginningWith([...LONGEST, ""]).filter((name) => !elsewhere.includes(name));
   return [
     { title: "deterministic tests", names: deterministic, atOnce: 2 },
     { title: "tests with real processes", names: patient, atOnce: PATIENT_AT_ONCE },
+    { title: "tests that run in pairs", names: paired, atOnce: 2 },
     { title: "tests that run alone", names: alone, atOnce: 1 },
   ];
 }

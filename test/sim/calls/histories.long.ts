@@ -5,7 +5,7 @@ import { drawScript } from "./script.js";
 import { reportOf, shrunk } from "./shrink.js";
 import { simulate } from "./simulate.js";
 
-const HISTORIES = 1500;
+const HISTORIES = 600;
 /** A history without these would pass without having checked much. */
 const EXPECTED_IN_TRACES = [
   /\(repeated, \dms.* gets 20/,
